@@ -26,8 +26,11 @@ type authFlags struct {
 }
 
 func (f *authFlags) register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.file, "token-file", os.Getenv("TIERQ_TOKEN_FILE"), "file with the token, where the fleet wants one (env TIERQ_TOKEN_FILE, or TIERQ_TOKEN for the token itself)")
-	fs.StringVar(&f.tenant, "tenant", os.Getenv("TIERQ_TENANT"), "for operators: the tenant to act for (env TIERQ_TENANT)")
+	fs.StringVar(&f.file, "token-file", os.Getenv("TIERQ_TOKEN_FILE"),
+		"file that contains the access token, if the fleet requires one (env TIERQ_TOKEN_FILE, or TIERQ_TOKEN for "+
+			"the token itself)")
+	fs.StringVar(&f.tenant, "tenant", os.Getenv("TIERQ_TENANT"),
+		"tenant to work in, for an operator's token (env TIERQ_TENANT)")
 }
 
 // readCredentials reads the first token once: a command may make several clients, and the file may be a pipe.
@@ -89,11 +92,11 @@ func (f *authFlags) source() string {
 }
 
 func tokenCommand(a *app) *cobra.Command {
-	return parent("token", "keep the tokens with which clients call",
+	return parent("token", "manage the access tokens of clients",
 		tokenCreate(a), tokenList(a), tokenDescribe(a), tokenRevoke(a), tokenGenerate(a))
 }
 
-const tokenFileHelp = "write the token to this new file, which only you can read, and do not show it"
+const tokenFileHelp = "write the token to this new file, which only you can read, instead of printing it"
 
 func tokenCreate(a *app) *cobra.Command {
 	t := &tierqv1.Token{}
@@ -101,7 +104,7 @@ func tokenCreate(a *app) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "create TENANT",
-		Short: "make a token for a tenant, and show it this once",
+		Short: "create a token for a tenant; its secret is shown only once",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.Tenant = args[0]
 			if err := terms.apply(cmd, t); err != nil {
@@ -126,9 +129,10 @@ func tokenCreate(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringSliceVar(&t.Roles, "role", nil, "what it may do: produce, consume, admin (all of its tenant), operator (everything)")
+	c.Flags().StringSliceVar(&t.Roles, "role", nil,
+		"roles of the token: produce, consume, admin (the whole tenant) or operator (the whole fleet)")
 	terms.add(c)
-	c.Flags().StringVar(&t.Name, "name", "", "what it is for")
+	c.Flags().StringVar(&t.Name, "name", "", "name that says what the token is for")
 	c.Flags().BoolVar(&t.Sqs, "sqs", false, tokenSQSHelp)
 	c.Flags().StringVar(&file, "file", "", tokenFileHelp)
 	return c
@@ -137,8 +141,9 @@ func tokenCreate(a *app) *cobra.Command {
 func tokenList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "show the tokens; their secrets are kept nowhere",
-		Long:  "Show the tokens; their secrets are kept nowhere. An expired token stays in the list for a week.",
+		Short: "list the tokens, without their secrets",
+		Long: "List the tokens. The fleet does not store their secrets, so it cannot show them. An expired token\n" +
+			"stays in the list for a week.",
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			ts, err := a.listTokens(ctx, c)
 			if err != nil {
@@ -201,7 +206,7 @@ func tokenDescribe(a *app) *cobra.Command {
 func tokenRevoke(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN_ID",
-		Short: "end a token",
+		Short: "revoke a token, so that the fleet refuses it",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := tokenID(args[0])
 			if err != nil {
@@ -216,8 +221,10 @@ func tokenGenerate(a *app) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "generate",
-		Short: "print a random token for a host's auth.operator_token_file",
-		Long:  "Print a random token. It means nothing to a fleet until a host's configuration names a file that holds it: its bearer is an\noperator then, and makes the other tokens.",
+		Short: "generate a random operator token for a host's auth.operator_token_file",
+		Long: "Generate a random token. The token has no effect until auth.operator_token_file in a host's\n" +
+			"configuration names a file that contains it. A client with that token is then an operator, and can\n" +
+			"create the other tokens.",
 		RunE: func(*cobra.Command, []string) error {
 			shown, err := a.keepToken(file, func() (string, error) { return node.NewOperatorToken(), nil })
 			if err == nil && file == "" {

@@ -59,6 +59,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "tierq",
 		Short:         "TierQ: a replicated message queue",
+		Long:          rootHelp,
 		Version:       versionText(),
 		Args:          noUnknownCommand,
 		SilenceErrors: true,
@@ -79,10 +80,10 @@ func (a *app) rootCommand() *cobra.Command {
 		addr = defaultAddr
 	}
 	fs := root.PersistentFlags()
-	fs.StringVar(&a.addr, "addr", addr, "API addresses of the fleet, separated by commas (env TIERQ_ADDR)")
+	fs.StringVar(&a.addr, "addr", addr, "API addresses of the fleet's hosts, separated by commas (env TIERQ_ADDR)")
 	fs.BoolVar(&a.json, "json", false, "print JSON for scripts")
 	fs.DurationVar(&a.timeout, "timeout", 0,
-		"how long to try (default 10s; send, digest, doctor: 60s; shard check: no limit)")
+		"how long to keep trying (default 10s; 60s for send, shard digest and doctor; no limit for shard check)")
 	a.tls.register(fs)
 	a.auth.register(fs)
 	for _, command := range commands {
@@ -293,7 +294,7 @@ func groupArgs(_ *cobra.Command, args []string) error { return checkNames(args[0
 // checkName refuses what no fleet would take, before asking one.
 func checkName(what, name string) error {
 	if !queue.ValidName(name) {
-		return usagef("%s name %q: names are 1 to %d of A-Z a-z 0-9 . _ - and begin with neither . nor $",
+		return usagef("%s name %q: names are 1 to %d characters of A-Z a-z 0-9 . _ - and do not begin with . or $",
 			what, name, queue.MaxNameBytes)
 	}
 	return nil

@@ -26,10 +26,11 @@ func applyCommand(a *app) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "create or change the tenants, queues and groups of a file, and show the difference; nothing is deleted",
-		Long: "Create or change the tenants, queues and groups that a YAML file defines (docs/use/create.md).\n" +
-			"An option that the file leaves out stays as it is. The whole file is checked before the first\n" +
-			"change, and nothing is ever deleted. `tierq export` writes such a file.",
+		Short: "create or update the tenants, queues and groups that a YAML file defines",
+		Long: "Create or update the tenants, queues, groups and schedules that a YAML file defines\n" +
+			"(docs/use/create.md), and show the changes. An option that the file leaves out keeps its value. The\n" +
+			"command checks the whole file before the first change, and never deletes anything. `tierq export`\n" +
+			"writes such a file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			collectEarly()
 			file, err := a.readDefinitions(cmd.Context(), path)
@@ -46,7 +47,7 @@ func applyCommand(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().StringVarP(&path, "file", "f", "", "YAML `FILE` of definitions; - is standard input")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the difference, but change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the changes, but do not apply them")
 	return c
 }
 
@@ -65,7 +66,7 @@ func (a *app) readDefinitions(ctx context.Context, path string) (*definitions.Fi
 	var err error
 	switch path {
 	case "":
-		return nil, usagef("say -f FILE, or -f - for standard input")
+		return nil, usagef("give -f FILE, or -f - for standard input")
 	case "-":
 		raw, err = definitions.Format.Read(&stoppable{ctx: ctx, r: a.in})
 	default:
@@ -178,7 +179,7 @@ func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definiti
 			}
 		}
 	} else if err = definitions.Apply(ctx, fleet, file, plan, done); err != nil && len(result.Changes) > 0 {
-		a.complain(fmt.Sprintf("%d of %d changes are made: the same command makes the rest",
+		a.complain(fmt.Sprintf("%d of %d changes were applied: repeat the command to apply the rest",
 			len(result.Changes), plan.Len()))
 	}
 	if a.json {

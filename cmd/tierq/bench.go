@@ -33,11 +33,13 @@ func benchCommand(a *app) *cobra.Command {
 	f := benchFlags{sizes: []int{256, 1024}, inFlight: []int{1, 1024}, queues: 1}
 	c := &cobra.Command{
 		Use:   "bench",
-		Short: "measure confirmed publishes beside the disk's own sync and a bare propose loop",
-		Long: "Publish into a scratch queue, and put the figures beside what bounds them: the time of one fdatasync of 4 KiB in --dir\n" +
-			"(run it on a host's disk), and a loop at the leader that only proposes. X_SYNC is P50 over that fdatasync; OF_PROPOSE\n" +
-			"is the rate over the loop's. With --queues the messages go to as many scratch queues in turn; the loop is that of one.\n" +
-			"The scratch queues are deleted at the end.",
+		Short: "measure publish throughput and latency",
+		Long: "Measure the throughput and latency of confirmed publishes to a temporary queue. The command compares\n" +
+			"them with two baselines. The first is the time of one fdatasync of 4 KiB in --dir, so choose a\n" +
+			"directory on a host's disk. The second is a loop on the leader that only proposes Raft entries.\n\n" +
+			"X_SYNC is the median latency divided by the fdatasync time. OF_PROPOSE is the publish rate divided\n" +
+			"by the loop's rate. With --queues, the messages go to several queues in turn, but the loop uses only\n" +
+			"one queue. The command deletes its temporary queues at the end.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
 				return err
@@ -49,31 +51,31 @@ func benchCommand(a *app) *cobra.Command {
 	fs.StringVar(&f.dir, "dir", ".", "directory on the disk to measure")
 	fs.DurationVar(&f.duration, "duration", 5*time.Second, "how long each run takes")
 	fs.IntSliceVar(&f.sizes, "size", f.sizes, "body sizes in bytes")
-	fs.IntSliceVar(&f.inFlight, "in-flight", f.inFlight, "messages in flight")
-	fs.IntVar(&f.queues, "queues", f.queues, "scratch queues")
-	fs.Uint32Var(&f.replicas, "replicas", 0, "full replicas of each scratch queue (default: what the fleet can hold)")
-	fs.Uint32Var(&f.witnesses, "witnesses", 0, "its witnesses")
-	fs.BoolVar(&f.unordered, "unordered", false, "several requests at once; messages may be stored out of order")
-	fs.BoolVar(&f.progress, "progress", false, "draw progress also when stderr is no terminal")
+	fs.IntSliceVar(&f.inFlight, "in-flight", f.inFlight, "numbers of concurrent publishes to measure")
+	fs.IntVar(&f.queues, "queues", f.queues, "number of temporary queues")
+	fs.Uint32Var(&f.replicas, "replicas", 0, "full replicas of each temporary queue (default: chosen to fit the fleet)")
+	fs.Uint32Var(&f.witnesses, "witnesses", 0, "witnesses of each temporary queue")
+	fs.BoolVar(&f.unordered, "unordered", false, "send several requests at once; messages may be stored out of order")
+	fs.BoolVar(&f.progress, "progress", false, "show progress even if stderr is not a terminal")
 	return c
 }
 
 func (f *benchFlags) check() error {
 	if f.duration <= 0 || f.duration > 10*time.Minute {
-		return usagef("--duration %s: it is above 0 and at most 10m", f.duration)
+		return usagef("--duration %s: must be above 0 and at most 10m", f.duration)
 	}
 	for _, n := range f.sizes {
 		if n < 0 || n > 1<<20 {
-			return usagef("--size %d: it is 0 to %d", n, 1<<20)
+			return usagef("--size %d: must be 0 to %d", n, 1<<20)
 		}
 	}
 	for _, n := range f.inFlight {
 		if n < 1 || n > 8192 {
-			return usagef("--in-flight %d: it is 1 to 8192", n)
+			return usagef("--in-flight %d: must be 1 to 8192", n)
 		}
 	}
 	if f.queues < 1 || f.queues > 1000 {
-		return usagef("--queues %d: it is 1 to 1000", f.queues)
+		return usagef("--queues %d: must be 1 to 1000", f.queues)
 	}
 	if len(f.sizes) == 0 || len(f.inFlight) == 0 {
 		return usagef("--size and --in-flight need a value each")
@@ -116,10 +118,10 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 		return b.runAll(ctx, c, t)
 	})
 	if err != nil && (len(t.rows) == 0 || !isCancelled(ctx)) {
-		return ifCancelled(err, "no run had ended")
+		return ifCancelled(err, "no run had finished")
 	}
 	runs := len(f.sizes) * len(f.inFlight)
-	return errors.Join(a.print(t), ifCancelled(err, "%d of %d runs had ended", len(t.rows), runs))
+	return errors.Join(a.print(t), ifCancelled(err, "%d of %d runs had finished", len(t.rows), runs))
 }
 
 func (b *bench) cleanUp(ctx context.Context, c *client.Client) {
@@ -129,7 +131,8 @@ func (b *bench) cleanUp(ctx context.Context, c *client.Client) {
 		err := c.DeleteQueue(within, q)
 		cancel()
 		if err != nil && !code.Is(err, code.UnknownQueue) {
-			b.a.complain(fmt.Sprintf("the scratch queue stays: delete it with `tierq queue delete %s`: %v", q, err))
+			b.a.complain(fmt.Sprintf("the temporary queue was not deleted: delete it with `tierq queue delete %s`: "+
+				"%v", q, err))
 		}
 	}
 }

@@ -30,16 +30,17 @@ func browseCommand(a *app) *cobra.Command {
 	var unmatched bool
 	c := &cobra.Command{
 		Use:   "browse QUEUE [GROUP]",
-		Short: "find and look at messages without taking them",
-		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
-			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header\n" +
-			"traceparent, and PRIORITY if a message has one.\n\n" +
-			"A message is shown if it meets all conditions. With --group, or a condition about a group, each row\n" +
-			"has the message's state in that group.",
+		Short: "search and view messages without consuming them",
+		Long: "List stored messages in order of address (offset), including delayed, leased and dead ones. The\n" +
+			"command consumes nothing. The table shows the first 64 bytes of each body; --json prints the whole\n" +
+			"body and the headers. The column TRACE_ID appears if a message has a traceparent header, and\n" +
+			"PRIORITY if a message has a priority.\n\n" +
+			"A message is listed if it meets all conditions. If you name a group, or use --state, --reason or\n" +
+			"--consumer, each row also shows the message's state in the group.",
 		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return usagef("--limit %d: it is at least 1", limit)
+				return usagef("--limit %d: must be at least 1", limit)
 			}
 			if err := at.check(in, false); err != nil {
 				return err
@@ -62,13 +63,13 @@ func browseCommand(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
-	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
+	c.Flags().Uint64Var(&from, "from", 0, "start at this address (offset)")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of messages to list")
 	c.Flags().StringVar(&group, "group", "", "show each message's state in this group")
-	c.Flags().BoolVar(&unmatched, "unmatched", false, "only messages that no group's filter has matched")
+	c.Flags().BoolVar(&unmatched, "unmatched", false, "only messages that matched no group's filter")
 	which.add(c)
 	at.add(c)
-	in.add(c, "all, one after the other")
+	in.add(c, "all partitions in turn")
 	return c
 }
 
@@ -189,21 +190,25 @@ func lookupCommand(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "lookup QUEUE PRODUCER SEQ",
-		Short: "tell whether and where a producer's seq was stored",
-		Long: "Tell what became of a publish: stored (and its address), not-stored (it can still be published), forgotten (it lies below\n" +
-			"what the producer has declared answered), or unknown-producer.\n\n" +
-			"A script takes PRODUCER from producer_string of `tierq browse --json`: " +
-			"jq and JavaScript round the number.",
+		Short: "check whether a publish was stored, by producer and sequence number",
+		Long: "Check whether a publish was stored. PRODUCER is the producer's id, and SEQ is the sequence number of\n" +
+			"the publish. OUTCOME is one of:\n\n" +
+			"    stored            the message was stored at ADDRESS\n" +
+			"    not-stored        the message was not stored, and can still be published\n" +
+			"    forgotten         SEQ is too old: the partition no longer has a record of it\n" +
+			"    unknown-producer  the producer never published here, or has been forgotten\n\n" +
+			"In a script, take PRODUCER from the field producer_string of `tierq browse --json`, because jq and\n" +
+			"JavaScript round large numbers.",
 		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			producer, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil || producer == 0 {
-				return usagef("producer %q: it is the producer's number, as %s shows it",
+				return usagef("producer %q: must be the producer's number, as %s shows it",
 					args[1], advice.Command("tierq browse %s", args[0]))
 			}
 			seq, err := strconv.ParseUint(args[2], 10, 63)
 			if err != nil || seq == 0 {
-				return usagef("seq %q: it is a number from 1", args[2])
+				return usagef("seq %q: must be a number from 1", args[2])
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.LookupPublish(ctx, args[0], producer, seq, in.list()...)

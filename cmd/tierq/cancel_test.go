@@ -48,7 +48,7 @@ var cancelRows = []cancelRow{
 	{"group create q g", maybe, 3},
 	{"send q m --partition 0", "cancelled: the last call", 3}, // The stream may open before the message is written.
 	{"send q --lines --atomic --key k", "cancelled: the last call", 3},
-	{"queue grow q --partitions 3", `cancelled: queue "q" has 2 partitions and goes on growing to 3`, 3},
+	{"queue grow q --partitions 3", `cancelled: queue "q" has 2 partitions and is still growing to 3`, 3},
 	{"queue configure q --max-messages 1e6", maybe, 3},
 	{"queue pause q", maybe, 3},
 	{"queue resume q", maybe, 3},
@@ -81,7 +81,7 @@ var cancelRows = []cancelRow{
 	{"dead list q --group g", noEffect, 3},
 	{"dead redrive q --group g --all", maybe, 3},
 	{"dead redrive q --group g --all --dry-run", "cancelled: a dry run changes nothing", 3},
-	{"dead redrive q --group g --all --rate 9", "goes on in the fleet: follow it with `tierq dead status q", 3},
+	{"dead redrive q --group g --all --rate 9", "continues in the fleet: follow it with `tierq dead status q", 3},
 	{"dead status q", noEffect, 3},
 	{"dead cancel q", noEffect, 3},
 	{"dead purge q --group g --all", maybe, 3},
@@ -105,10 +105,10 @@ var cancelRows = []cancelRow{
 	{"leader get q", noEffect, 3},
 	{"doctor", "cancelled: the examination is not complete", 3},
 	{"export", "cancelled: queue q: the last call had no effect", 3},
-	{"apply -f DIR/file.yaml", "1 of 3 changes are made: the same command makes the rest\n" +
+	{"apply -f DIR/file.yaml", "1 of 3 changes were applied: repeat the command to apply the rest\n" +
 		"tierq: cancelled: create queue b: the last call may have taken effect", 3},
 	{"shard digest q/0", noEffect, 3},
-	{"shard check q/0", "cancelled: q/0: the wait has ended without a verdict, and a begun round goes on", 4},
+	{"shard check q/0", "cancelled: q/0: the wait has ended without a verdict, but a started round continues", 4},
 	{"shard diff q/0", noEffect, 3},
 	{"shard verify q", noEffect, 3},
 	{"shard watch --once", noEffect, 3},
@@ -116,9 +116,9 @@ var cancelRows = []cancelRow{
 	{"replicate", maybe, 3},
 	{"queue configure --all --replicas 2", maybe, 3},
 	{"host pause-repair 2 --for 1h", maybe, 3},
-	{"rebalance --no-wait", "cancelled: the moves that have begun go on in the fleet", 3},
+	{"rebalance --no-wait", "cancelled: the started moves continue in the fleet", 3},
 	{"snapshot save a DIR/backup", "backup has no backup yet: repeat the command", 3},
-	{"snapshot restore DIR/backup --as restored", "cancelled: 0 queues are restored: the same command goes on", 1},
+	{"snapshot restore DIR/backup --as restored", "cancelled: 0 queues are restored: repeat the command", 1},
 	{"tenant create t", "cancelled: tenant t is stored", 3},
 	{"tenant configure t --max-bytes 1GB", "cancelled: tenant t is stored", 3},
 	{"tenant put t --max-bytes 2GB", "cancelled: tenant t is stored", 3},
@@ -138,9 +138,9 @@ var cancelRows = []cancelRow{
 
 // slowCancelRows follow, and are cancelled only until they have said their text.
 var slowCancelRows = []cancelRow{
-	{"bench --duration 50ms --dir DIR", "cancelled: no run had ended", 3},
-	{"shard rebuild a/0 --host 2", "cancelled: the rebuild has begun: it goes on", 4},
-	{"host drain 2", "cancelled: the drain of host 2 has begun: it goes on", 4},
+	{"bench --duration 50ms --dir DIR", "cancelled: no run had finished", 3},
+	{"shard rebuild a/0 --host 2", "cancelled: the rebuild has begun: it continues", 4},
+	{"host drain 2", "cancelled: the drain of host 2 has begun: it continues", 4},
 }
 
 // withoutCalls are the commands that call no host's API.

@@ -30,9 +30,10 @@ var shellSetup = map[string]string{
 func addCompletionCommand(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	c, _, _ := root.Find([]string{"completion"})
-	c.Short = "print a shell's script that completes commands, flags, and names of queues, groups and tenants"
-	c.Long = "Print the completion script of a shell. The script asks the fleet for the names of queues,\n" +
-		"groups and tenants, and offers none if no host answers within a second."
+	c.Short = "print a shell completion script"
+	c.Long = "Print the completion script for a shell. The script completes commands and flags. It also asks the\n" +
+		"fleet for the names of queues, groups, schedules and tenants, and offers no names if no host answers\n" +
+		"within a second."
 	c.Args, c.RunE = noUnknownCommand, func(c *cobra.Command, _ []string) error { return c.Help() }
 	for _, shell := range c.Commands() {
 		shell.Short, shell.Long = "print the completion script for "+shell.Name(), shellSetup[shell.Name()]

@@ -13,17 +13,18 @@ import (
 )
 
 func configCommand(a *app) *cobra.Command {
-	return parent("config", "work with a host's YAML file", configCheck(a))
+	return parent("config", "check a host's configuration file", configCheck(a))
 }
 
 func configCheck(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check FILE",
-		Short: "check a host's file, and show its data directory and addresses; exit 4 on an error or a warning",
-		Long: "Read a host's file as tierq serve would, with the certificates and the token that it names.\n" +
-			"Nothing is started or changed. An error stops the host. With a warning the host starts, but\n" +
-			"probably not as meant.\n\n" +
-			"Run the check as the host's user, in its working directory and with its environment.",
+		Short: "check a host's configuration file, and show its data directory and addresses",
+		Long: "Read a host's configuration file as `tierq serve` would, including the certificates and the token\n" +
+			"file that it names. The command starts nothing and changes nothing. An error would prevent the host\n" +
+			"from starting. With a warning the host would start, but probably not as you intend. The exit code is\n" +
+			"4 in both cases.\n\n" +
+			"Run the check as the host's user, in the host's working directory and with its environment.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			cfg, findings, err := node.CheckConfig(args[0])
 			if err != nil {

@@ -16,7 +16,8 @@ type cursor struct {
 }
 
 func (c *cursor) add(cmd *cobra.Command) {
-	cmd.Flags().Var(c, "cursor", "go on where a cut list ended: see stderr, or next_cursor in --json")
+	cmd.Flags().Var(c, "cursor",
+		"continue a truncated list; the cursor is printed on stderr, and as next_cursor in --json")
 }
 
 // String implements pflag.Value.
@@ -37,7 +38,7 @@ func (c *cursor) Set(text string) error {
 		n[i], _ = strconv.ParseUint(part, 10, 64) // The comparison below finds every mistake.
 	}
 	if *c = (cursor{uint32(n[0]), n[1], n[2]}); c.String() != text {
-		return usagef("copy the cursor from the list that was cut")
+		return usagef("copy the cursor from the output of the truncated list")
 	}
 	return nil
 }
@@ -48,7 +49,7 @@ func (c *cursor) Type() string { return "cursor" }
 // check refuses the cursor of another kind of list, or of another partition than that of --partition.
 func (c *cursor) check(in partitionFlag, delayed bool) error {
 	if c.address != 0 && (delayed != (c.dueMs != 0) || in.given != nil && *in.given != c.partition) {
-		return usagef("--cursor %s is of another list: repeat the command that named it", c)
+		return usagef("--cursor %s belongs to another list: repeat the command that printed it", c)
 	}
 	return nil
 }
@@ -77,7 +78,8 @@ func readPages[T any](
 // printCut prints a list that goes on at a cursor.
 func (a *app) printCut(t *table, at cursor) error {
 	t.also("next_cursor", at.String())
-	return a.printPart(t, "the list is cut after row %d: go on with --cursor %s, or raise --limit", len(t.rows), &at)
+	return a.printPart(t,
+		"the list is truncated after row %d: continue with --cursor %s, or raise --limit", len(t.rows), &at)
 }
 
 // printPart prints a list that is not whole, and says so on stderr and in the last object of --json.

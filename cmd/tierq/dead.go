@@ -22,7 +22,8 @@ func deadCommand(a *app) *cobra.Command {
 		deadCancel(a), deadPurge(a))
 }
 
-const movedUsage = "the letters in the group's dead-letter queue, in place of those in the group"
+const movedUsage = "select the dead letters that were moved to the group's dead-letter queue (DLQ), instead of those " +
+	"in the group"
 
 func deadList(a *app) *cobra.Command {
 	var group string
@@ -34,13 +35,13 @@ func deadList(a *app) *cobra.Command {
 	var moved bool
 	c := &cobra.Command{
 		Use:   "list QUEUE [GROUP]",
-		Short: "list a group's dead letters; with --json also their bodies",
+		Short: "list a group's dead letters; --json includes their bodies",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkNames(args[0], group); err != nil {
 				return err
 			}
 			if limit < 1 {
-				return usagef("--limit %d: it is at least 1", limit)
+				return usagef("--limit %d: must be at least 1", limit)
 			}
 			cursorIn := in
 			if moved = moved || which.dead.String() != ""; moved {
@@ -54,7 +55,7 @@ func deadList(a *app) *cobra.Command {
 				FromAddress: at.address,
 			}
 			if moved && from > 0 {
-				return usagef("--moved excludes --from: go on with --cursor")
+				return usagef("--moved cannot be combined with --from: continue with --cursor")
 			}
 			if moved {
 				others.Limit = limit
@@ -76,10 +77,10 @@ func deadList(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&group, "group", "", "consumer group (default: the queue's default group)")
-	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
-	c.Flags().Uint32Var(&limit, "limit", 100, "most dead letters")
+	c.Flags().Uint64Var(&from, "from", 0, "start at this address (offset)")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of dead letters to list")
 	c.Flags().BoolVar(&moved, "moved", false, movedUsage)
-	in.add(c, "all, one after the other")
+	in.add(c, "all partitions in turn")
 	which.add(c)
 	at.add(c)
 	return c
@@ -93,15 +94,15 @@ type deadFilter struct {
 }
 
 func (f *deadFilter) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.reason, "reason", "", "only those whose reason begins so")
-	c.Flags().DurationVar(&f.older, "older", 0, "only those that have been dead for so long")
+	c.Flags().StringVar(&f.reason, "reason", "", "only dead letters whose reason begins with this text")
+	c.Flags().DurationVar(&f.older, "older", 0, "only messages that have been dead letters for at least this long")
 	c.Flags().Var(&f.dead, "dead-letter-queue",
-		"look for moved letters in this queue; empty: in none (default: the group's)")
+		"look for moved dead letters in this queue; an empty value skips them (default: the group's dead-letter queue)")
 }
 
 func (f *deadFilter) check() error {
 	if f.older < 0 || len(f.reason) > 255 {
-		return usagef("--older cannot be below zero, --reason is at most 255 bytes")
+		return usagef("--older cannot be negative, and --reason is at most 255 bytes")
 	}
 	return nil
 }
@@ -172,11 +173,11 @@ type deadSelection struct {
 func (f *deadSelection) add(c *cobra.Command) {
 	fs := c.Flags()
 	fs.StringVar(&f.group, "group", "", "consumer group (default: the queue's default group)")
-	fs.BoolVar(&f.all, "all", false, "all dead letters of the group")
-	fs.Uint64Var(&f.from, "from", 0, "from this address on")
-	fs.Uint64Var(&f.limit, "limit", 0, "most dead letters (default: no limit)")
-	fs.BoolVar(&f.dryRun, "dry-run", false, "count only")
-	f.in.add(c, "all; addresses and --from need it when there are several")
+	fs.BoolVar(&f.all, "all", false, "select all dead letters of the group")
+	fs.Uint64Var(&f.from, "from", 0, "start at this address (offset)")
+	fs.Uint64Var(&f.limit, "limit", 0, "maximum number of dead letters (default: no limit)")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "count the matching messages, and change nothing")
+	f.in.add(c, "all; required with addresses or --from if the queue has several partitions")
 	f.deadFilter.add(c)
 }
 
@@ -191,15 +192,15 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	filtered := f.reason != "" || f.older > 0
 	switch {
 	case len(args) == 1 && !f.all && !filtered:
-		return nil, usagef("name addresses, or say --all, --reason or --older")
+		return nil, usagef("name addresses, or give --all, --reason or --older")
 	case len(args) > 1 && (f.all || filtered || f.from > 0):
-		return nil, usagef("addresses exclude --all, --reason, --older and --from")
+		return nil, usagef("addresses cannot be combined with --all, --reason, --older or --from")
 	}
 	var addresses []uint64
 	for _, s := range args[1:] {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil || n == 0 {
-			return nil, usagef("address %q: it is a number from 1, see %s",
+			return nil, usagef("address %q: must be a number from 1, see %s",
 				s, advice.Command("tierq dead list %s --group %s", args[0], cmp.Or(f.group, queue.DefaultGroup)))
 		}
 		addresses = append(addresses, n)
@@ -216,9 +217,10 @@ func (a *app) rounds(f *deadSelection, round func(from, limit uint64) (done, nex
 		case err != nil && from != f.from:
 			where := ""
 			if f.next > 0 {
-				where = " --partition " + strconv.FormatUint(uint64(f.next), 10) + ", and with the partitions behind it"
+				where = " --partition " + strconv.FormatUint(uint64(f.next), 10) + ", and then with the later " +
+					"partitions"
 			}
-			a.complain("not all is done: go on with --from " + strconv.FormatUint(from, 10) + where)
+			a.complain("the command did not finish: continue with --from " + strconv.FormatUint(from, 10) + where)
 			return err
 		case err != nil || next == 0 || f.limit > 0 && done >= left:
 			return err
@@ -250,14 +252,14 @@ func deadPurge(a *app) *cobra.Command {
 	var moved bool
 	c := &cobra.Command{
 		Use:   "purge QUEUE [ADDRESS...]",
-		Short: "remove dead letters for good",
+		Short: "delete dead letters permanently",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			addresses, err := f.args(args)
 			if err != nil {
 				return err
 			}
 			if moved = moved || f.dead.String() != ""; moved && f.from > 0 {
-				return usagef("--moved excludes --from")
+				return usagef("--moved cannot be combined with --from")
 			}
 			purge := func(ctx context.Context, c *client.Client) (uint64, error) {
 				return a.purgeInGroup(ctx, c, &f, args[0], addresses)

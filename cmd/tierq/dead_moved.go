@@ -82,21 +82,22 @@ func (a *app) noteMoved(ctx context.Context, c *client.Client, f *deadFilter, re
 	}
 	req.Count, req.FromPartition, req.FromAddress = true, 0, 0
 	res, err := c.ListMovedLetters(ctx, req)
-	some := fmt.Sprintf("%d more of the group's letters lie", res.GetMatched())
+	some := fmt.Sprintf("%d more of the group's dead letters are", res.GetMatched())
 	switch {
 	case isCancelled(ctx), err == nil && res.GetMatched() == 0 && res.GetNextAddress() == 0:
 		return
 	case code.Is(err, code.NotPermitted):
-		a.complain("the letters in the dead-letter queue " + dead + " are left out: they take the role consume there")
+		a.complain("the messages in the dead-letter queue " + dead + " are left out: reading them requires the role " +
+			"consume on that queue")
 		return
 	case res.GetMatched() == 0:
-		some = "more of the group's letters may lie"
+		some = "more of the group's dead letters may be"
 	case res.GetNextAddress() != 0:
 		some = "at least " + some
 	case res.GetMatched() == 1:
-		some = "1 more of the group's letters lies"
+		some = "1 more of the group's dead letters is"
 	}
-	a.complain(fmt.Sprintf("%s in the dead-letter queue %s: %s shows them, and a redrive takes them too", some, dead,
+	a.complain(fmt.Sprintf("%s in the dead-letter queue %s: %s shows them, and a redrive includes them", some, dead,
 		advice.Command("tierq dead list %s --group %s --moved", req.Queue, cmp.Or(req.Group, queue.DefaultGroup))))
 }
 

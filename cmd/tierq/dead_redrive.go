@@ -32,22 +32,22 @@ func deadRedrive(a *app) *cobra.Command {
 	r := &redriving{app: a}
 	c := &cobra.Command{
 		Use:   "redrive QUEUE [ADDRESS...]",
-		Short: "make dead letters deliverable again, also those in the group's dead-letter queue",
+		Short: "redeliver dead letters, including those in the group's dead-letter queue",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if r.addresses, err = r.args(args); err != nil {
 				return err
 			}
 			if r.queue = args[0]; r.detach && (r.dryRun || r.inGroupOnly()) {
-				return usagef("--detach excludes --dry-run, --from and more than %d addresses",
+				return usagef("--detach cannot be combined with --dry-run, --from or more than %d addresses",
 					catalog.MaxRedriveAddresses)
 			}
 			return a.failingFast(cmd.Context(), r.run)
 		},
 	}
 	r.add(c)
-	c.Flags().Lookup("from").Usage = "from this address on, and only letters in the group itself"
-	c.Flags().Uint32Var(&r.rate, "rate", 0, "at most so many a second (default: no limit)")
-	c.Flags().BoolVar(&r.detach, "detach", false, "start the redrive, and do not wait for its end")
+	c.Flags().Lookup("from").Usage = "start at this address (offset), and skip the dead-letter queue"
+	c.Flags().Uint32Var(&r.rate, "rate", 0, "maximum number of messages to redrive per second (default: no limit)")
+	c.Flags().BoolVar(&r.detach, "detach", false, "start the redrive, and do not wait for it to finish")
 	return c
 }
 
@@ -154,7 +154,7 @@ func (r *redriving) leftOut(ctx context.Context, c *client.Client, refusal error
 	if found == 0 {
 		return refusal
 	}
-	r.complain(fmt.Sprintf("the letters in the dead-letter queue %s are left out: %s", dead, code.Of(refusal).Text))
+	r.complain(fmt.Sprintf("the messages in the dead-letter queue %s are left out: %s", dead, code.Of(refusal).Text))
 	return nil
 }
 
@@ -219,8 +219,9 @@ func (r *redriving) tellOfRoom(ctx context.Context, c *client.Client, moved uint
 		room = min(room, free(bytes, q.GetBytes())*float64(dead.Messages)/float64(dead.Bytes))
 	}
 	if room < float64(moved) {
-		r.complain(fmt.Sprintf("queue %s has room for about %d of the %d moved letters: the redrive will drop "+
-			"nothing, and wait until you consume from the queue or raise its limits", r.queue, uint64(room), moved))
+		r.complain(fmt.Sprintf("queue %s has room for about %d of the %d moved dead letters: the redrive will drop "+
+			"nothing, and wait until you consume from the queue or raise its limits",
+			r.queue, uint64(room), moved))
 	}
 }
 

@@ -27,7 +27,7 @@ func deadStatus(a *app) *cobra.Command {
 	var follow bool
 	c := &cobra.Command{
 		Use:   "status QUEUE [ID]",
-		Short: "show the running and the last redrives of a queue",
+		Short: "show the running and recent redrives of a queue",
 		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRedrives(cmd.Context(), args, group,
@@ -42,8 +42,9 @@ func deadStatus(a *app) *cobra.Command {
 				})
 		},
 	}
-	c.Flags().StringVar(&group, "group", "", "only those of this group")
-	c.Flags().BoolVar(&follow, "follow", false, "first wait until they have ended, and fail unless they are complete")
+	c.Flags().StringVar(&group, "group", "", "only the redrives of this group")
+	c.Flags().BoolVar(&follow, "follow", false,
+		"wait until the redrives have ended, and fail unless all have completed")
 	return c
 }
 
@@ -51,7 +52,7 @@ func deadCancel(a *app) *cobra.Command {
 	var group string
 	c := &cobra.Command{
 		Use:   "cancel QUEUE [ID]",
-		Short: "stop a redrive, or all running ones of a queue; redriven letters stay redriven",
+		Short: "stop one redrive, or all running redrives of a queue; messages that are already redriven stay so",
 		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRedrives(cmd.Context(), args, group,
@@ -71,7 +72,7 @@ func deadCancel(a *app) *cobra.Command {
 				})
 		},
 	}
-	c.Flags().StringVar(&group, "group", "", "only those of this group")
+	c.Flags().StringVar(&group, "group", "", "only the redrives of this group")
 	return c
 }
 
@@ -85,7 +86,7 @@ func (a *app) withRedrives(ctx context.Context, args []string, group string,
 	if len(args) > 1 {
 		var err error
 		if id, err = strconv.ParseUint(args[1], 10, 64); err != nil || id == 0 {
-			return usagef("id %q: it is a number that %s shows", args[1],
+			return usagef("id %q: must be a number that %s shows", args[1],
 				advice.Command("tierq dead status %s", args[0]))
 		}
 	}
@@ -128,7 +129,7 @@ func outcomeOf(r *tierqv1.Redrive) error {
 	case tierqv1.RedriveState_REDRIVE_STATE_FAILED:
 		return r.GetProblem().Err()
 	case tierqv1.RedriveState_REDRIVE_STATE_CANCELLED:
-		return &checkError{fmt.Sprintf("redrive %d was stopped before its end", r.GetId())}
+		return &checkError{fmt.Sprintf("redrive %d was stopped before it finished", r.GetId())}
 	}
 	return nil
 }
@@ -148,7 +149,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, name string,
 	if r = shown.Load(); err == nil || code.Is(err, code.UnknownQueue) && r.GetProblem() == nil {
 		return r, err
 	}
-	goesOn := fmt.Sprintf("redrive %d goes on in the fleet: follow it with %s, or stop it with %s", r.GetId(),
+	goesOn := fmt.Sprintf("redrive %d continues in the fleet: follow it with %s, or stop it with %s", r.GetId(),
 		advice.Command("tierq dead status %s %d --follow", name, r.GetId()),
 		advice.Command("tierq dead cancel %s %d", name, r.GetId()))
 	if !isCancelled(ctx) {
@@ -182,7 +183,7 @@ func awaitRedrive(ctx context.Context, c *client.Client, name string, shown *ato
 }
 
 func progressOfRedrive(r *tierqv1.Redrive) (done, total int64, text string) {
-	if text = "counting the letters"; r.Total != nil {
+	if text = "counting the dead letters"; r.Total != nil {
 		text = fmt.Sprintf("%d of %d redriven", r.GetRedriven(), r.GetTotal())
 	}
 	if r.GetProblem() != nil {

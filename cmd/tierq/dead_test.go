@@ -104,7 +104,7 @@ func testOneOfSixLettersComesBack(t *testing.T) {
 	require.Equal(t, []string{"m0004"}, p.take("q", "keeps", 1, ""))
 
 	advised := "tierq dead list q --group w --moved"
-	p.prints("6 more of the group's letters lie in the dead-letter queue dead: `"+advised, "dead list q --group w")
+	p.prints("6 more of the group's dead letters are in the dead-letter queue dead: `"+advised, "dead list q --group w")
 	p.prints(`\n4 +1 +exit status 1 .* moved `, strings.TrimPrefix(advised, "tierq "))
 	p.prints(`\n2 .*\ntierq: .* --cursor 0:3,`, "dead list q --group w --moved --limit 2")
 	p.prints(`^MATCHED\n6\n$`, "dead redrive q --group w --reason exit --dry-run")
@@ -194,14 +194,14 @@ func testARedriveWaitsForRoomAndCanBeCancelled(t *testing.T) {
 	p.bury("q", "w", 30, "no", "")
 	p.do("queue configure q --max-messages 10")
 	out := p.do("dead redrive q --group w --all --timeout 1s")
-	require.Regexp(t, "(?s)\n10 +0\n.*goes on in the fleet.*QUEUE_FULL: partition 0 of queue q is full", out)
+	require.Regexp(t, "(?s)\n10 +0\n.*continues in the fleet.*QUEUE_FULL: partition 0 of queue q is full", out)
 	id := p.start("--all")
 	require.Contains(t, out, "`tierq dead cancel q "+id+"`", "the same redrive is not started twice")
 	p.prints(id+` +w +running +10 +0 +30 .* QUEUE_FULL`, "dead status q")
 	bodies := p.take("q", "w", 10, "")
 	p.await(id+` +w +running +20 `, "dead status q "+id)
 	p.prints(id+` +w +cancelled +20 +0 +30 `, "dead cancel q")
-	p.prints("was stopped before its end", "dead status q --follow "+id)
+	p.prints("was stopped before it finished", "dead status q --follow "+id)
 	p.prints(`^MATCHED\n10\ntierq: queue q has room for about 0 of .*\n$`, "dead redrive q --group w --all --dry-run")
 
 	id = p.start("--all")
@@ -239,8 +239,8 @@ func testARedriveWhoseQueuesChange(t *testing.T) {
 		"redrive q --all --group w --partition 2":            "UNKNOWN_PARTITION",
 		"redrive q --all --group w --dead-letter-queue q":    "name another queue",
 		"redrive q --all --group w --dead-letter-queue none": "UNKNOWN_QUEUE",
-		"redrive q --all --group w --detach --dry-run":       "--detach excludes",
-		"purge q --all --group w --moved --from 3":           "--moved excludes",
+		"redrive q --all --group w --detach --dry-run":       "--detach cannot be combined",
+		"purge q --all --group w --moved --from 3":           "--moved cannot be combined",
 		"status q x": "tierq dead status q", "cancel q 5": "remembers no redrive 5",
 	} {
 		p.prints(fix, "dead "+line)

@@ -131,7 +131,7 @@ func TestReturningLettersDropNothing(t *testing.T) {
 			p.bury("q", "w", 25, "no", "")
 			p.do("queue configure q --max-messages 10 --overflow drop-oldest")
 			p.typed("send q --lines", strings.Repeat("live\n", 5))
-			p.prints("room for about 5 of the 25 moved letters", "dead redrive q --group w --all --dry-run")
+			p.prints("room for about 5 of the 25 moved dead letters", "dead redrive q --group w --all --dry-run")
 			if byMove {
 				p.startMove("dead")
 			} else {

@@ -25,7 +25,7 @@ func delayedList(a *app) *cobra.Command {
 		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return usagef("--limit %d: it is at least 1", limit)
+				return usagef("--limit %d: must be at least 1", limit)
 			}
 			if err := at.check(in, true); err != nil {
 				return err
@@ -41,7 +41,7 @@ func delayedList(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of messages to list")
 	at.add(c)
 	in.add(c, allPartitions)
 	return c
@@ -86,14 +86,14 @@ func delayedArgs(args []string, due string) (address, expected uint64, err error
 	return address, uint64(at.UnixMilli()), nil
 }
 
-const dueUsage = "refuse unless it is still due at this `TIME`, as delayed list --json prints it"
+const dueUsage = "refuse unless the message is still due at this `TIME`, as printed by delayed list --json"
 
 func delayedCancel(a *app) *cobra.Command {
 	var due string
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "cancel QUEUE ADDRESS",
-		Short: "remove a delayed message that is not due yet",
+		Short: "delete a delayed message that is not due yet",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			address, expected, err := delayedArgs(args, due)
 			if err != nil {
@@ -120,14 +120,14 @@ func delayedReschedule(a *app) *cobra.Command {
 	var delay time.Duration
 	c := &cobra.Command{
 		Use:   "reschedule QUEUE ADDRESS --delay D",
-		Short: "make a delayed message due at another time",
+		Short: "change when a delayed message is due",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			address, expected, err := delayedArgs(args, due)
 			if err != nil {
 				return err
 			}
 			if delay < time.Millisecond {
-				return usagef("say --delay: how long from now it becomes due, at least 1ms")
+				return usagef("give --delay: the new delay from now, at least 1ms")
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.RescheduleDelayed(ctx, &tierqv1.RescheduleDelayedRequest{
@@ -144,6 +144,6 @@ func delayedReschedule(a *app) *cobra.Command {
 	}
 	c.Flags().StringVar(&due, "due", "", dueUsage)
 	in.add(c, onlyPartition)
-	c.Flags().DurationVar(&delay, "delay", 0, "how long from now it becomes due")
+	c.Flags().DurationVar(&delay, "delay", 0, "new delay, counted from now")
 	return c
 }

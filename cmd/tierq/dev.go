@@ -15,10 +15,12 @@ func devCommand(a *app) *cobra.Command {
 	var cfg node.DevConfig
 	c := &cobra.Command{
 		Use:   "dev",
-		Short: "run a whole fleet in this process, to try things: two full hosts and a witness",
-		Long: "Run two full hosts and a witness in this process, on real loopback TCP and with real disk writes. The first host has\n" +
-			"the default ports, so that the other commands find it. Stop it with Ctrl-C; the data stay in --dir.\n\n" +
-			"In a container, use --api 0.0.0.0:7188 --insecure. Clients then need only that port, under any number.",
+		Short: "run a local fleet for development: two full hosts and a witness in one process",
+		Long: "Run a local fleet for development: two full hosts and a witness in one process. The hosts use real\n" +
+			"TCP connections on loopback, and write to disk. The first host listens on the default ports, so the\n" +
+			"other commands find it without flags. Stop the fleet with Ctrl-C; its data stays in --dir.\n\n" +
+			"In a container, use --api 0.0.0.0:7188 --insecure. Clients then need only that port, which you may\n" +
+			"map to any number.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Out, cfg.Version = filtered{a.out, plainLines}, versionText()
 			cfg.Program, cfg.ProgramAddr = programName(os.Args[0]), cmd.Flag("addr").DefValue
@@ -29,14 +31,15 @@ func devCommand(a *app) *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&cfg.Dir, "dir", "./tierq-data", "directory of the hosts' data")
+	fs.StringVar(&cfg.Dir, "dir", "./tierq-data", "directory for the hosts' data")
 	fs.StringVar(&cfg.API, "api", defaultAddr, "API address of the first host")
-	fs.StringVar(&cfg.Admin, "admin", "127.0.0.1:7191", "admin address of the first host")
+	fs.StringVar(&cfg.Admin, "admin", "127.0.0.1:7191",
+		"admin address of the first host, for metrics and health checks")
 	fs.StringVar(&cfg.BrowserAllow, "browser-allow", "",
-		"further host names and origins from which a browser may call, separated by commas")
+		"additional host names and origins from which a browser may call the API (CORS), separated by commas")
 	fs.BoolVar(&cfg.Insecure, "insecure", false,
-		"let --api and --admin be other than loopback addresses, without TLS or tokens")
-	fs.StringVar(&cfg.Log, "log", "warn", "least level that is logged on stderr: debug, info, warn, error")
+		"allow --api and --admin to listen beyond loopback, without TLS or tokens")
+	fs.StringVar(&cfg.Log, "log", "warn", "minimum log level on stderr: debug, info, warn or error")
 	return c
 }
 

@@ -52,7 +52,7 @@ func testLimitsOnTheCommandLine(t *testing.T) {
 	require.Contains(t, typed("settle release q --group w --hold key "+receipt, ""), "give a delay")
 	typed("settle release q --group w --delay 2h --hold key "+receipt, "")
 	f.Advance(90 * time.Minute)
-	require.Regexp(t, `\nheld .* holds the key until`, typed("group explain q w --key a", ""))
+	require.Regexp(t, `\nheld .* the key is on hold until`, typed("group explain q w --key a", ""))
 	f.Advance(time.Hour)
 	require.Contains(t, typed("receive q --group w --json --wait 20s", ""), `"attempt":1,`)
 }
@@ -77,7 +77,7 @@ func testPrioritiesOnTheCommandLine(t *testing.T) {
 	await(`\noutranked +1 .*priority 7 go first`, "group explain q w 1")
 	require.Regexp(t, `"body":"urgent".*"priority":7`, typed("receive q --group w --json", ""))
 
-	require.Contains(t, typed("send q x --priority 10", ""), "--priority 10: it is 0 to 9")
+	require.Contains(t, typed("send q x --priority 10", ""), "--priority 10: must be 0 to 9")
 	typed("queue create ordered --ordering key", "")
 	require.Contains(t, typed("send ordered x --priority 1", ""), "--max-in-flight-per-key 1")
 }

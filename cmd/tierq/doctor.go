@@ -85,19 +85,21 @@ func doctorCommand(a *app) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "doctor [QUEUE...]",
-		Short: "check the invariants of the fleet, its queues and groups; exit 4 when one does not hold",
-		Long: "Check what must hold at any moment: that hosts answer, that queues have leaders, quorums and copies,\n" +
-			"that replicas are equal and none is quarantined, that every group has one home, and that its counters\n" +
-			"add up. --admin names the hosts' admin listeners, whose\n" +
-			"/stats are read at one applied index per shard; without it the sums are not checked.\n\n" +
-			"A terminal gets each cause once, the worst first, with its remedy and a link to the runbook.\n" +
-			"A pipe and --json get a row for each check and finding.\n\n" +
-			"An operator who names neither queues nor --tenant gets all tenants examined, " +
-			"with subjects like TENANT/QUEUE.\n\n" +
-			"The doctor wakes no cold partition, and compares no digests of one. With more than 100 cold queues it\n" +
-			"takes their findings from a host's survey. Each check prints at most 50 warnings and 50 failures.\n\n" +
-			"--accept-clock HOST is for a host that refuses calls with CLOCK_SKEW although its clock is right: it shows the clock and, with --yes,\n" +
-			"makes the host take it up until it starts again. Delays and TTLs of that host's partitions go by that clock from then on.",
+		Short: "check the health of the fleet, its queues and its groups",
+		Long: "Check the health of the fleet. Hosts must answer, and queues must have leaders, quorums and enough\n" +
+			"copies. Replicas must be equal, and none may be quarantined. Every group must have one home, the\n" +
+			"replica that delivers its messages. With --admin, the doctor also reads /stats from those hosts, and\n" +
+			"checks that each group's counters add up. The exit code is 4 if a check fails.\n\n" +
+			"A terminal shows each cause once, the worst first, with its fix and a link to the runbook. A pipe\n" +
+			"and --json get a row for each check and finding. Each check prints at most 50 warnings and 50\n" +
+			"failures.\n\n" +
+			"If an operator names neither queues nor --tenant, the doctor checks all tenants, and names queues as\n" +
+			"TENANT/QUEUE.\n\n" +
+			"The doctor does not wake cold (idle) partitions, and does not compare their replicas. If more than\n" +
+			"100 queues are cold, their findings come from a host's periodic survey.\n\n" +
+			"Use --accept-clock HOST if a host refuses calls with CLOCK_SKEW although its clock is correct. The\n" +
+			"command then only shows the clock. With --yes, the host accepts that clock until its next restart,\n" +
+			"and uses it for the delays and TTLs of its partitions.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, q := range args {
 				if err := checkName("queue", q); err != nil {
@@ -114,9 +116,11 @@ func doctorCommand(a *app) *cobra.Command {
 			return a.examine(cmd.Context(), args, splitList(admin), view)
 		},
 	}
-	c.Flags().StringVar(&clock, "accept-clock", "", "the full host that is to take its clock up as it is; nothing is checked")
-	c.Flags().StringVar(&view, "view", "", "causes or rows (default: causes on a terminal, and otherwise rows)")
-	c.Flags().BoolVar(&yes, "yes", false, "with --accept-clock: do it, after a look without")
+	c.Flags().StringVar(&clock, "accept-clock", "",
+		"id of a full host that should accept its own clock as correct; runs no checks")
+	c.Flags().StringVar(&view, "view", "",
+		"output layout: causes or rows (default: causes on a terminal, otherwise rows)")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm --accept-clock; without this flag the command only shows the clock")
 	c.Flags().StringVar(&admin, "admin", os.Getenv("TIERQ_ADMIN"), "admin addresses of full hosts, separated by commas (env TIERQ_ADMIN)")
 	return c
 }
@@ -159,7 +163,7 @@ func (a *app) examine(ctx context.Context, names, admin []string, view string) e
 		}
 		return true
 	}
-	unfinished := cutShort("the examination is not complete: any rows above are of the checks that had ended")
+	unfinished := cutShort("the examination is not complete: any rows above are from the checks that had finished")
 	if cancelled() {
 		return unfinished
 	}

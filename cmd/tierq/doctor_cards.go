@@ -25,7 +25,7 @@ func (a *app) doctorView(given string) (string, error) {
 	case given != "" && given != viewCauses && given != viewRows:
 		return "", usagef("--view %.40q: write %s or %s", given, viewCauses, viewRows)
 	case given == viewCauses && a.json:
-		return "", usagef("--view %s is text for people: leave out --view or --json", viewCauses)
+		return "", usagef("--view %s has no JSON form: leave out --view or --json", viewCauses)
 	case a.outIsTerminal && !a.json:
 		return cmp.Or(given, viewCauses), nil
 	}
@@ -86,7 +86,7 @@ func (a *app) writeCard(w io.Writer, card *tierqv1.Card) {
 		line(indent, entry+": "+a.runbookLink(entry))
 	}
 	if len(card.Effects) > 0 {
-		line(indent, "This comes with:")
+		line(indent, "Related findings:")
 	}
 	for _, g := range card.Effects {
 		line(indent, fmt.Sprintf("  %s  %s [%s]", g.Result, g.Title, g.Check))

@@ -21,7 +21,7 @@ func testDoctorPrintsEachCauseOnce(t *testing.T) {
 	link := `http://[\d.:]+/console/runbook\.html#rb-`
 	await(`^URGENT  Queue small is full or nearly full \[limits\]\n`+
 		`.*small/0.*\n.*tierq queue configure small --max-messages 2.*\n +RB-15: `+link+`15\n\n`+
-		`WARN    Host 2 is silent \[hosts\]\n( .*\n)+ +This comes with:\n( .*\n)*.*\[next-loss\]\n( .*\n)*\n`+
+		`WARN    Host 2 is silent \[hosts\]\n( .*\n)+ +Related findings:\n( .*\n)*.*\[next-loss\]\n( .*\n)*\n`+
 		`Checks: \d+ ok, \d+ warn, 0 fail\.`, "doctor")
 	require.Regexp(t, regexp.MustCompile(`(?ms)^CHECK .*^hosts +warn +host 2.*^next-loss +warn`),
 		typed("doctor --view rows", ""))

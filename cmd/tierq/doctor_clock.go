@@ -25,7 +25,8 @@ func (a *app) acceptClock(ctx context.Context, text string, yes bool) error {
 		if err := a.printOne(t); err != nil || r.Accepted {
 			return err
 		}
-		return &checkError{fmt.Sprintf("nothing was changed. If CLOCK is right, say it with --yes: host %d then goes by it, and delays and TTLs of what it leads or "+
-			"delivers end earlier or later by the difference. If it is wrong, set it right: the host takes it up by itself", id)}
+		return &checkError{fmt.Sprintf("nothing was changed. If CLOCK is correct, confirm it with --yes: host %d "+
+			"then uses that clock, and the delays and TTLs of its partitions end earlier or later by the difference. "+
+			"If CLOCK is wrong, correct the system clock: the host then accepts it automatically", id)}
 	})
 }

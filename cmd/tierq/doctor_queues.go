@@ -67,7 +67,7 @@ func (a *app) examineQueues(
 		case r.unread == nil || all && gone: // It was deleted after it was listed.
 		case r.stalled && !gone:
 			d.Stalled(func() {
-				d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
+				d.check("groups", name, false, resultFail, "not examined, because a partition is stalled")
 			}, r.queue.Partitions...)
 		default:
 			d.check("queues", name, false, resultFail, "not examined: %v", r.unread)

@@ -131,7 +131,8 @@ func (l adminListener) readAllStats(ctx context.Context, queues []examinedQueue)
 			return all, err
 		}
 		if st.ID != 0 && st.ID != queue.id {
-			return all, fmt.Errorf("its queue %s is another one: name a host of this fleet, and say --tenant", st.Queue)
+			return all, fmt.Errorf("this host has a different queue %s: name a host of this fleet, and give "+
+				"--tenant", st.Queue)
 		}
 		all = append(all, st)
 	}
@@ -166,7 +167,7 @@ func (l adminListener) readStats(ctx context.Context, queue string) (*queueStats
 	}
 	st := new(queueStats)
 	if err := json.Unmarshal(body, st); err != nil {
-		return nil, fmt.Errorf("/stats is not what this version reads: %w", err)
+		return nil, fmt.Errorf("/stats has a format that this version cannot read: %w", err)
 	}
 	return st, nil
 }
@@ -179,7 +180,8 @@ type seenGroup struct {
 func (d *examination) examinePartition(st *queueStats, p partitionStats, seen map[string]seenGroup, homes map[string]uint64) {
 	at := fmt.Sprintf("host %d %s/%d", st.Host, st.Queue, p.Partition)
 	d.examineLog(at, p)
-	d.check("line", at, p.Line <= p.Last+1, resultFail, "the reclaim line %d lies above the last address %d", p.Line, p.Last)
+	d.check("line", at, p.Line <= p.Last+1, resultFail,
+		"the reclaim line %d is above the last address %d", p.Line, p.Last)
 	for _, g := range p.Groups {
 		subject := at + " " + g.Name
 		c := g.Counters
@@ -188,23 +190,29 @@ func (d *examination) examinePartition(st *queueStats, p partitionStats, seen ma
 			"assigned %d is not unfinished %d + acked %d + dead %d + exported %d + expired %d + purged %d"+
 				" + cancelled %d + skipped %d",
 			c.Assigned, c.Unfinished, c.Acked, c.Dead, c.Exported, c.Expired, c.Purged, c.Cancelled, c.Skipped)
-		d.check("exports", subject, g.Exports <= c.Dead, resultFail, "%d dead letters are on their way to another queue, of %d", g.Exports, c.Dead)
-		d.check("floor", subject, g.Floor <= p.Last, resultFail, "the floor %d lies above the last address %d", g.Floor, p.Last)
-		d.check("retry-entries", subject, c.Retrying <= c.Unfinished, resultFail, "%d retry entries of %d unfinished", c.Retrying, c.Unfinished)
+		d.check("exports", subject, g.Exports <= c.Dead, resultFail,
+			"%d dead letters are being moved to another queue, but the group has only %d", g.Exports, c.Dead)
+		d.check("floor", subject, g.Floor <= p.Last, resultFail,
+			"the floor %d is above the last address %d", g.Floor, p.Last)
+		d.check("retry-entries", subject, c.Retrying <= c.Unfinished, resultFail,
+			"%d retry entries, but only %d unfinished messages", c.Retrying, c.Unfinished)
 
 		name := fmt.Sprintf("%s/%d %s", st.Queue, p.Partition, g.Name)
 		key := fmt.Sprintf("%s %d at %d", name, g.ID, p.Applied)
 		mine := seenGroup{st.Host, g.HomeReplica, g.Epoch, g.Floor}
 		if other, ok := seen[key]; ok && other.host != mine.host {
 			other.host = mine.host
-			d.check("agree", name, other == mine, resultFail, "hosts say different things of it at applied index %d", p.Applied)
+			d.check("agree", name, other == mine, resultFail,
+				"hosts disagree about the group at applied index %d", p.Applied)
 		}
 		seen[key] = mine
 		if g.AtHome != nil {
 			d.examineLedger(subject, g)
 			epoch := fmt.Sprintf("%s %d epoch %d", name, g.ID, g.AtHome.Epoch)
 			other, taken := homes[epoch]
-			d.check("one-home", name, !taken || other == st.Host, resultFail, "hosts %d and %d both are its home in epoch %d", other, st.Host, g.AtHome.Epoch)
+			d.check("one-home", name, !taken || other == st.Host, resultFail,
+				"hosts %d and %d are both the group's home in epoch %d",
+				other, st.Host, g.AtHome.Epoch)
 			homes[epoch] = st.Host
 		}
 	}
@@ -225,13 +233,17 @@ func (d *examination) examineLog(at string, p partitionStats) {
 // apply has finished, hence the unresolved ones, and the warning.
 func (d *examination) examineLedger(subject string, g groupStats) {
 	h := g.AtHome
-	const lowered = "%d leased, at most %d are allowed: unless the limit was lowered a moment ago, report it"
+	const lowered = "%d messages are leased, but at most %d are allowed: report this as a bug, unless the limit was " +
+		"just lowered"
 	d.check("ledger", subject, g.MaxInFlight == 0 || h.Leased <= g.MaxInFlight, resultFail, lowered, h.Leased, g.MaxInFlight)
-	d.check("leases", subject, h.Leased <= g.Counters.Unfinished+h.Unresolved, resultWarn, "%d leased of %d unfinished: look again", h.Leased, g.Counters.Unfinished)
+	d.check("leases", subject, h.Leased <= g.Counters.Unfinished+h.Unresolved, resultWarn,
+		"%d messages are leased, but only %d are unfinished: run the check again",
+		h.Leased, g.Counters.Unfinished)
 	held := uint64(0)
 	for _, c := range h.Consumers {
 		held += c.Leased
 		d.check("consumers", subject+" "+c.Name, g.MaxConsumer == 0 || c.Leased <= g.MaxConsumer, resultFail, lowered, c.Leased, g.MaxConsumer)
 	}
-	d.check("consumers", subject, held <= h.Leased, resultFail, "the consumers hold %d, the group %d", held, h.Leased)
+	d.check("consumers", subject, held <= h.Leased, resultFail,
+		"the consumers have %d leases, but the group counts %d", held, h.Leased)
 }

@@ -31,11 +31,11 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 	d.Tenants(tenants)
 	switch {
 	case code.Is(err, code.NotPermitted):
-		a.complain("only the token's tenant is examined: other tenants, quotas, clocks and moves of replicas " +
-			"are left out, because they take an operator's token")
+		a.complain("only the token's tenant is examined: other tenants, quotas, clocks and replica moves are left " +
+			"out, because they require an operator's token")
 		if d.grants = definitions.GrantsOf(ctx, c); d.grants != "" {
-			a.complain("only the queues of the token's grants are examined: " +
-				"their groups take the role consume, and the comparison of their replicas takes admin")
+			a.complain("only the queues of the token's grants are examined: checking their groups requires the role " +
+				"consume, and comparing their replicas requires admin")
 		}
 	case !allQueues:
 	case err != nil:

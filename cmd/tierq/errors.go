@@ -16,7 +16,7 @@ var classNames = map[code.Class]string{
 func errorsCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "errors",
-		Short: "list every result code, what a client does about it, and what it means",
+		Short: "list all error codes, their meaning, and how a client should react",
 		RunE: func(*cobra.Command, []string) error {
 			t := newTable("CODE", "NAME", "CLASS", "TEXT")
 			for _, i := range code.All() {

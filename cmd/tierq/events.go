@@ -24,13 +24,13 @@ func eventsCommand(a *app) *cobra.Command {
 	r := &tierqv1.ListEventsRequest{}
 	c := &cobra.Command{
 		Use:   "events",
-		Short: "show what has happened on the hosts lately: elections, levels of the quorum, moves, full disks",
-		Long: "Show what has happened on the full hosts lately, oldest first. Each host keeps its newest 2,000 events in memory, from its\n" +
-			"start on; its log has them all, as lines with the field \"event\". A host that does not answer is named on stderr.\n" +
-			"--tenant leaves out the events of other tenants' queues.",
+		Short: "show recent events: leader elections, quorum changes, replica moves, full disks",
+		Long: "Show recent events of the full hosts, oldest first. Each host keeps its newest 2,000 events in\n" +
+			"memory, until it restarts. The host's log has all events, as lines with the field \"event\". A host\n" +
+			"that does not answer is named on stderr. --tenant leaves out the events of other tenants' queues.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if r.Limit == 0 || r.Limit > maxEvents {
-				return usagef("--limit is 1 to %d", maxEvents)
+				return usagef("--limit must be 1 to %d", maxEvents)
 			}
 			if r.Queue != "" {
 				if err := checkName("queue", r.Queue); err != nil {
@@ -42,10 +42,10 @@ func eventsCommand(a *app) *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	fs.Uint64Var(&r.Host, "host", 0, "only those of one host (default: of all full hosts)")
-	fs.StringVar(&r.Queue, "queue", "", "only those of a queue's partitions")
-	fs.StringVar(&r.Event, "event", "", "only those of a name, for example quorum")
-	fs.Uint32Var(&r.Limit, "limit", 100, "at most so many of each host, the newest")
+	fs.Uint64Var(&r.Host, "host", 0, "only the events of this host (default: all full hosts)")
+	fs.StringVar(&r.Queue, "queue", "", "only the events of this queue's partitions")
+	fs.StringVar(&r.Event, "event", "", "only events of this kind, such as quorum")
+	fs.Uint32Var(&r.Limit, "limit", 100, "maximum number of events per host; the newest are shown")
 	return c
 }
 
@@ -137,7 +137,8 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 			e.Queue, e.Partition, e.Shard, e.Text, details(e.Details), e.Seq, e.Tenant)
 	}
 	if cut {
-		return a.printPart(t, "the list is cut to the newest %d of each host: --limit %d shows the older events too",
+		return a.printPart(t,
+			"the list is truncated to the newest %d of each host: --limit %d shows the older events too",
 			r.Limit, maxEvents)
 	}
 	return a.print(t)

@@ -13,9 +13,10 @@ func exportCommand(a *app) *cobra.Command {
 	var short bool
 	c := &cobra.Command{
 		Use:   "export",
-		Short: "print the tenants, queues and groups as a file for tierq apply",
-		Long: "Print the definitions of tenants, queues and groups, without messages and tokens. An operator\n" +
-			"gets all tenants, or the one that --tenant names. A tenant's token gets that tenant's queues.",
+		Short: "print the tenants, queues and groups as a YAML file for `tierq apply`",
+		Long: "Print the definitions of tenants, queues, groups and schedules as a YAML file for `tierq apply`. The\n" +
+			"file contains no messages and no tokens. An operator gets all tenants, or the tenant that --tenant\n" +
+			"names. A tenant's token gets that tenant's queues.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {
 				file, err := definitions.Export(ctx, fleet, short)
@@ -26,7 +27,7 @@ func exportCommand(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&short, "short", false, "leave out the options that have their default")
+	c.Flags().BoolVar(&short, "short", false, "leave out options that have their default value")
 	return c
 }
 

@@ -30,7 +30,7 @@ func parseFilter(clauses []string) (*tierqv1.Filter, error) {
 }
 
 func dryRunFlag(c *cobra.Command, dryRun *bool) {
-	c.Flags().BoolVar(dryRun, "dry-run", false, "change nothing, and show what --filter matches of the stored messages")
+	c.Flags().BoolVar(dryRun, "dry-run", false, "show which stored messages --filter matches, and change nothing")
 }
 
 // dryRunExamples is how many of the matching messages a dry run shows.

@@ -67,11 +67,11 @@ func (n *fullNames) take(word string) string {
 	case tenant == "":
 		n.bare = cmp.Or(n.bare, word)
 	case isNumber(partition) && !takesPartition(n.cmd):
-		n.err = usagef("%s names a partition, and this command takes a queue: say %s/%s", word, tenant, name)
+		n.err = usagef("%s names a partition, but this command takes a queue: write %s/%s", word, tenant, name)
 	case n.tenant == "":
 		n.tenant, n.full = tenant, word
 	case n.tenant != tenant:
-		n.err = usagef("%s and %s are of different tenants: name the queues of one tenant", n.full, word)
+		n.err = usagef("%s and %s belong to different tenants: name the queues of one tenant", n.full, word)
 	}
 	return rest
 }
@@ -99,7 +99,7 @@ func (n *fullNames) settle() error {
 		return usagef("%s is not in --%s %s: leave the flag out", n.full, n.flag.Name, n.flag.Value)
 	}
 	if n.bare != "" {
-		return usagef("%s names a tenant, and %s does not: say %s/%[2]s if both are of that tenant",
+		return usagef("%s names a tenant, but %s does not: write %s/%[2]s if both belong to that tenant",
 			n.full, n.bare, n.tenant)
 	}
 	return n.flag.Value.Set(n.tenant)

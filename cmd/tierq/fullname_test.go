@@ -83,10 +83,10 @@ func TestFullNames(t *testing.T) {
 	for line, want := range map[string]string{
 		"send shop/a x --tenant lab":                         "shop/a is not in --tenant lab",
 		"doctor shop/a lab/b":                                "different tenants",
-		"doctor shop/a b":                                    "say shop/b",
-		"group create a g --dead-letter-queue shop/dead":     "say shop/a",
+		"doctor shop/a b":                                    "write shop/b",
+		"group create a g --dead-letter-queue shop/dead":     "write shop/a",
 		"group create shop/a g --dead-letter-queue lab/dead": "different tenants",
-		"queue describe shop/a/0":                            "takes a queue: say shop/a",
+		"queue describe shop/a/0":                            "takes a queue: write shop/a",
 		"queue describe /a":                                  "queue name",
 		"queue describe shop/":                               "queue name",
 		"queue describe shop/a/b":                            "queue name",
@@ -120,7 +120,8 @@ func typeFullNames(f *tokenFleet) {
 		typed{line: "queue describe parcels" + lab, exit: exitRefused, errs: create},
 		typed{line: "queue describe shop/parcels" + lab, exit: exitRefused, errs: foreign},
 		typed{line: "queue describe nobody/parcels" + lab, exit: exitRefused, errs: foreign},
-		typed{line: "queue describe parcels/0", exit: exitRefused, errs: "if it is a partition, say only parcels"},
+		typed{line: "queue describe parcels/0", exit: exitRefused,
+			errs: "if you meant a partition, write only parcels"},
 
 		typed{line: "__complete send sho", out: "^shop/\n:6\n$"},
 		typed{line: "__complete send shop/p", out: "^shop/parcels\n:4\n$"},

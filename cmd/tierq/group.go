@@ -12,7 +12,7 @@ import (
 )
 
 func groupCommand(a *app) *cobra.Command {
-	return parent("group", "create, list, explain, configure, pause, move, reset and delete consumer groups",
+	return parent("group", "manage consumer groups, and see their lag",
 		groupCreate(a), groupList(a), groupDescribe(a), groupLag(a), groupConsumers(a), groupExplain(a),
 		groupConfigure(a), groupPause(a), groupResume(a),
 		groupClaim(a), groupMove(a), groupReset(a), groupDelete(a))
@@ -42,7 +42,8 @@ func withPartition(g *tierqv1.Group, split bool, row ...any) []any {
 }
 
 func splitFlag(c *cobra.Command, split *bool) {
-	c.Flags().BoolVar(split, "by-partition", false, "a row for each partition of the queue, in place of sums and the first one's home")
+	c.Flags().BoolVar(split, "by-partition", false,
+		"show a row for each partition, instead of totals with the first partition's home")
 }
 
 func groupTable(gs []*tierqv1.Group) *table { return groupTableOf(gs, false) }
@@ -68,10 +69,13 @@ func groupCreate(a *app) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "create QUEUE GROUP",
-		Short: "create a consumer group, unless it exists with the given options",
-		Long: "Create a consumer group in every partition that lacks it. If the group exists, only the given\n" +
-			"flags are compared, and 0 or false asks for nothing. A difference is refused with both values:\n" +
-			"`tierq group configure` changes the group. --start, --home and --paused hold only for a new group.",
+		Short: "create a consumer group; safe to repeat",
+		Long: "Create a consumer group. The consumers of one group share its messages, and each group has its own\n" +
+			"progress through the queue.\n\n" +
+			"The command is safe to repeat: it adds the group to any partition that lacks it. If the group\n" +
+			"exists, its options are compared with the flags that you give; 0 and false count as not given. The\n" +
+			"command refuses a difference, and shows both values. Use `tierq group configure` to change a group.\n" +
+			"--start, --home and --paused apply only to a new group.",
 		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := parseStart(start)
@@ -94,8 +98,9 @@ func groupCreate(a *app) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&start, "start", "earliest", "earliest, latest, address:N, or time:RFC3339")
-	f.Uint64Var(&home, "home", 0, "host that serves the group (default: the fleet chooses)")
+	f.StringVar(&start, "start", "earliest", "start position: earliest, latest, address:N (an offset) or time:RFC3339")
+	f.Uint64Var(&home, "home", 0,
+		"host that delivers the group's messages, called its home (default: the fleet chooses)")
 	policy.add(c)
 	dryRunFlag(c, &dryRun)
 	return c
@@ -121,7 +126,7 @@ func groupList(a *app) *cobra.Command {
 	var split bool
 	c := &cobra.Command{
 		Use:   "list QUEUE",
-		Short: "list a queue's groups",
+		Short: "list a queue's groups with their message counts",
 		Args:  queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])
@@ -142,12 +147,12 @@ func groupMove(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "move QUEUE GROUP HOST",
-		Short: "hand a group to another host",
+		Short: "move a group's home, the replica that delivers its messages, to another host",
 		Args:  groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			host, err := strconv.ParseUint(args[2], 10, 64)
 			if err != nil || host == 0 {
-				return usagef("host %q: it is a host's number, see `tierq status`", args[2])
+				return usagef("host %q: must be a host's number, see `tierq status`", args[2])
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := c.MoveGroup(ctx, args[0], args[1], host, in.list()...)
@@ -167,11 +172,11 @@ func groupReset(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "reset QUEUE GROUP --start WHERE",
-		Short: "move a group's start: what lies after it is delivered again",
+		Short: "reset a group's position (offset), to replay or skip messages",
 		Args:  groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if start == "" {
-				return usagef("say --start: earliest, latest, address:N, or time:RFC3339")
+				return usagef("give --start: earliest, latest, address:N or time:RFC3339")
 			}
 			s, err := parseStart(start)
 			if err != nil {
@@ -186,15 +191,15 @@ func groupReset(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&start, "start", "", "earliest, latest, address:N, or time:RFC3339")
-	in.add(c, "all; address:N needs it when there are several")
+	c.Flags().StringVar(&start, "start", "", "start position: earliest, latest, address:N (an offset) or time:RFC3339")
+	in.add(c, "all; required with address:N if the queue has several partitions")
 	return c
 }
 
 func groupDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete QUEUE GROUP",
-		Short: "delete a group and what it knows; the messages stay",
+		Short: "delete a group and its progress; the command does not purge the queue",
 		Args:  groupArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteGroup(ctx, args[0], args[1]); err != nil {

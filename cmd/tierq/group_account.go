@@ -9,21 +9,22 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-const accountHelp = `A message that a group has not finished is in one of six states.
-The first five add up to UNFINISHED:
+const accountHelp = `Each message that a group still has is in one of six states. The first five add up to UNFINISHED:
 
-    READY      a receive may get it now
-    IN_FLIGHT  a consumer holds it
-    RETRYING   it waits for the end of its backoff, or of the delay of a release
-    DELAYED    it waits for the end of its delay
-    BLOCKED    it waits for earlier messages of its key, or beyond the look-ahead
-    DEAD       it is a dead letter
+    READY      can be received now
+    IN_FLIGHT  is leased to a consumer
+    RETRYING   waits for its backoff, or for the delay of a release
+    DELAYED    was published with a delay, and is not due yet
+    BLOCKED    waits for earlier messages with its key, or is beyond the group's look-ahead
+    DEAD       is a dead letter
 
-Two more columns appear if a group has such messages. THROTTLED counts those of READY that wait for a rate, a limit of
-their key or a hold. BY_PRIORITY counts the unfinished messages of each priority above 0, as in 9:2,1:40.
+Two more columns appear if a group has such messages. THROTTLED counts the READY messages that wait
+for a rate limit, a per-key limit or a hold. BY_PRIORITY counts the unfinished messages of each
+priority above 0, as in 9:2,1:40.
 
-In a pipe and in --json the state retrying is IN_BACKOFF. RETRYING there counts the messages that were handed out
-before, ready ones too, and WAITING the receives that wait for a message, which a terminal calls RECEIVES.`
+A pipe and --json use other column names. There, IN_BACKOFF is the state RETRYING above, and
+RETRYING counts the messages that were delivered before, including ready ones. WAITING counts the
+receive calls that wait for a message; a terminal shows that column as RECEIVES.`
 
 // accountColumns are the states that the frozen columns of a group lack.
 var accountColumns = []string{"READY", "IN_BACKOFF", "DELAYED", "BLOCKED"}
@@ -70,8 +71,8 @@ func addDispatch(t *table, accounts []*tierqv1.GroupAccount) {
 func (a *app) noteEstimates(groups []*tierqv1.Group) {
 	for _, g := range groups {
 		if g.Account.GetEstimated() {
-			a.complain(fmt.Sprintf("the messages of group %s are too large or too many to read all their keys: "+
-				"READY and BLOCKED are estimates, and their sum is exact", g.Name))
+			a.complain(fmt.Sprintf("group %s has too many or too large messages to read all their keys: READY and "+
+				"BLOCKED are estimates, but their sum is exact", g.Name))
 		}
 	}
 }

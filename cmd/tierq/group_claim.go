@@ -20,22 +20,25 @@ func groupClaim(a *app) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "claim QUEUE GROUP --min-idle DURATION",
-		Short: "take over messages that consumers hold and do nothing with",
-		Long: "Take over messages that were handed out, or whose leases were extended, at least --min-idle ago, those first that were\n" +
-			"idle longest, and print them as `tierq receive` does. Each counts an attempt; one without an attempt left becomes a\n" +
-			"dead letter. The receipts of their former holders are refused from then on. With --release they are then given back,\n" +
-			"so that any consumer gets them at once.",
+		Short: "take over messages that are leased to idle consumers",
+		Long: "Take over leased messages that have been idle for at least --min-idle, and print them as `tierq\n" +
+			"receive` does. A message is idle since its delivery, or since the last extension of its lease. The\n" +
+			"longest idle messages come first.\n\n" +
+			"Each claim counts as an attempt, and a message with no attempts left becomes a dead letter. The\n" +
+			"previous consumer's receipt becomes invalid. With --release, the claimed messages are released at\n" +
+			"once, so that any consumer can receive them.",
 		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case !cmd.Flags().Changed("min-idle"):
-				return usagef("say --min-idle: how long a message must have been held in vain; 0s takes all that is held")
+				return usagef("give --min-idle: how long a leased message must have been idle; 0s claims any leased " +
+					"message")
 			case o.MinIdle < 0 || o.MinIdle > 12*time.Hour || o.Lease < 0 || o.Lease > 12*time.Hour:
-				return usagef("--min-idle and --lease are 0 to 12h")
+				return usagef("--min-idle and --lease must be 0 to 12h")
 			case o.Max < 1 || o.Max > 1000:
-				return usagef("--max %d: it is 1 to 1000", o.Max)
+				return usagef("--max %d: must be 1 to 1000", o.Max)
 			case output != "body" && output != "json":
-				return usagef("--output %q: it is body or json", output)
+				return usagef("--output %q: must be body or json", output)
 			}
 			if a.json {
 				output = "json"
@@ -47,12 +50,14 @@ func groupClaim(a *app) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.DurationVar(&o.MinIdle, "min-idle", 0, "how long ago the messages were handed out, or their leases extended")
-	f.IntVar(&o.Max, "max", 1, "most messages, up to 1000")
-	f.StringVar(&o.Consumer, "consumer", "", "name of the consumer that gets them")
-	f.DurationVar(&o.Lease, "lease", 0, "how long they stay hidden from others (default: the group's)")
-	f.BoolVar(&release, "release", false, "give them back at once, for any consumer")
-	f.StringVar(&output, "output", "body", "body, or json")
+	f.DurationVar(&o.MinIdle, "min-idle", 0,
+		"minimum time since a message was delivered, or since its lease was last extended")
+	f.IntVar(&o.Max, "max", 1, "maximum number of messages, up to 1000")
+	f.StringVar(&o.Consumer, "consumer", "", "name of the consumer that takes over the messages")
+	f.DurationVar(&o.Lease, "lease", 0,
+		"how long the messages stay hidden from other consumers (default: the group's lease)")
+	f.BoolVar(&release, "release", false, "release the messages at once, so that any consumer can receive them")
+	f.StringVar(&output, "output", "body", "output format: body or json")
 	in.add(c, allPartitions)
 	return c
 }

@@ -23,7 +23,7 @@ func groupConsumers(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "consumers QUEUE GROUP",
-		Short: "show who holds what",
+		Short: "list a group's consumers and how many messages each has leased",
 		Args:  groupArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.list()...)
@@ -40,7 +40,7 @@ func groupConsumers(a *app) *cobra.Command {
 			return a.print(t)
 		}),
 	}
-	c.Flags().BoolVar(&messages, "messages", false, "list the messages that they hold, 1,000 at most of a partition")
+	c.Flags().BoolVar(&messages, "messages", false, "list the leased messages instead, at most 1,000 per partition")
 	in.add(c, allPartitions)
 	return c
 }
@@ -51,8 +51,8 @@ const maxHeld = 1000
 func (a *app) printHeld(res *tierqv1.ListConsumersResponse, queue, group string) error {
 	t := heldTable(res)
 	if n := len(t.rows); n >= maxHeld && uint64(n) < res.InFlight {
-		return a.printPart(t, "the list is cut to %d of %d messages, as a partition lists at most %d: "+
-			"%s tells who holds any other message", n, res.InFlight, maxHeld,
+		return a.printPart(t, "the list is truncated to %d of %d messages, because a partition lists at most %d: %s "+
+			"shows who has leased any other message", n, res.InFlight, maxHeld,
 			advice.Command("tierq group explain %s %s %s", queue, group, "ADDRESS"))
 	}
 	return a.print(t)
@@ -74,8 +74,11 @@ func groupExplain(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "explain QUEUE GROUP [ADDRESS]",
-		Short: "tell why a message, a key, or the whole group is not delivered",
-		Args:  groupArgs,
+		Short: "explain why a message, a key or a whole group is not being delivered",
+		Long: "Explain why a message, a key or a whole group is not being delivered. VERDICT names the cause in\n" +
+			"one word, and TEXT explains it. The verdict leased means that a consumer has the message. The\n" +
+			"verdict held means that its key, or the whole group, is on hold.",
+		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.given}
 			if key != "" {
@@ -87,7 +90,7 @@ func groupExplain(a *app) *cobra.Command {
 					return err
 				}
 				if key != "" {
-					return usagef("ADDRESS and --key exclude each other")
+					return usagef("ADDRESS and --key cannot be combined")
 				}
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -97,7 +100,7 @@ func groupExplain(a *app) *cobra.Command {
 				}
 				text := advice.Within(a.auth.tenant, cmp.Or(explainMoved(ctx, c, req, res.Verdict), res.Text))
 				if g := growthOf(ctx, c, args[0]); g != nil {
-					text += "; the queue grows: " + doctor.GrowthText(g)
+					text += "; partitions are being added: " + doctor.GrowthText(g)
 				}
 				t := newTable("VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS", "BLOCKED_BY", "BEHIND", "READY", "IN_FLIGHT", "RETRYING", "BLOCKED",
 					"WAITING", "TEXT", "DELAYED", "DEAD", "UNFINISHED")
@@ -115,25 +118,27 @@ func groupExplain(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&key, "key", "", "explain this key: its first message with key order, else its limits")
-	in.add(c, "all; an address needs it when there are several")
+	c.Flags().StringVar(&key, "key", "",
+		"explain this key: its first message in a queue with key order, otherwise its limits")
+	in.add(c, "all; required with an address if the queue has several partitions")
 	return c
 }
 
 func parseAddress(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 48)
 	if err != nil || n == 0 {
-		return 0, usagef("address %q: it is a number from 1", s)
+		return 0, usagef("address %q: must be a number from 1", s)
 	}
 	return n, nil
 }
 
 func groupPause(a *app) *cobra.Command {
-	return groupSwitch(a, "pause", "hand out nothing to a group; acks and leases go on", (*client.Client).PauseGroup)
+	return groupSwitch(a, "pause",
+		"pause delivery to a group; current leases and acks still work", (*client.Client).PauseGroup)
 }
 
 func groupResume(a *app) *cobra.Command {
-	return groupSwitch(a, "resume", "hand out to a group again", (*client.Client).ResumeGroup)
+	return groupSwitch(a, "resume", "resume delivery to a paused group", (*client.Client).ResumeGroup)
 }
 
 func groupSwitch(a *app, use, short string, do func(*client.Client, context.Context, string, string) (*tierqv1.Group, error)) *cobra.Command {
@@ -157,9 +162,9 @@ func groupLag(a *app) *cobra.Command {
 	var split bool
 	c := &cobra.Command{
 		Use:   "lag QUEUE",
-		Short: "show how far behind each group is",
-		Long: "Show what each group has not finished, and how long the oldest message that could have been " +
-			"finished has waited.\n\n" + accountHelp,
+		Short: "show each group's backlog (consumer lag)",
+		Long: "Show each group's backlog (consumer lag): its unfinished messages, and the age of the oldest message\n" +
+			"that it could have finished by now.\n\n" + accountHelp,
 		Args: queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])
@@ -187,11 +192,12 @@ func groupConfigure(a *app) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
-		Short: "change a group's policy; without flags, show it",
-		Long: "Change what the given flags name, and show all. It holds for leases and failures from then on; receipts stay good. The\n" +
-			"change is refused when somebody else has made one meanwhile.\n\n" +
-			"--max-attempts or --dead-at-receive ends --unlimited-attempts, and --backoff, --backoff-factor or\n" +
-			"--backoff-cap ends --delays, unless you give that flag too.",
+		Short: "change a group's options, or show them if no flag is given",
+		Long: "Change the options whose flags you give, and show all options. The change applies to later leases\n" +
+			"and failures, and existing receipts stay valid. The command refuses if someone else changes the\n" +
+			"group at the same time.\n\n" +
+			"--max-attempts and --dead-at-receive turn --unlimited-attempts off. --backoff, --backoff-factor and\n" +
+			"--backoff-cap clear --delays. To keep either option, give its flag too.",
 		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.check()); err != nil {
@@ -235,8 +241,8 @@ func groupConfigure(a *app) *cobra.Command {
 	}
 	policy.add(c)
 	dryRunFlag(c, &dryRun)
-	c.Flags().String("start", "", "refused: see tierq group reset")
-	c.Flags().Uint64("home", 0, "refused: see tierq group move")
+	c.Flags().String("start", "", "refused here: use tierq group reset")
+	c.Flags().Uint64("home", 0, "refused here: use tierq group move")
 	return c
 }
 

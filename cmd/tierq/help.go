@@ -26,8 +26,13 @@ func addHelp(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) { fmt.Fprint(c.OutOrStdout(), helpOf(c)) })
 }
 
+// description is the long help of c, or else its short help as a sentence.
+func description(c *cobra.Command) string {
+	return cmp.Or(c.Long, strings.ToUpper(c.Short[:1])+c.Short[1:]+".")
+}
+
 func helpOf(c *cobra.Command) string {
-	parts := []string{reflow(cmp.Or(c.Long, c.Short))}
+	parts := []string{reflow(description(c))}
 	section := func(title, body string) {
 		if body != "" {
 			parts = append(parts, title+":\n"+strings.TrimRight(body, "\n")+"\n")

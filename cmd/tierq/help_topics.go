@@ -1,5 +1,8 @@
 package main
 
+const rootHelp = `TierQ is a replicated message queue. A fleet (cluster) of hosts (brokers) stores the queues.
+Consumers receive messages in groups. A message's address is its offset in its partition.`
+
 // A heading of `tierq --help` lists commands of the first level, the most used first.
 type heading struct{ title, commands string }
 
@@ -7,14 +10,14 @@ var headings = []heading{
 	{"Messages", "send receive settle browse message dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
 	{"Run hosts", "dev serve witness config host rebalance replicate"},
-	{"Watch and repair", "status doctor events trail snapshot leader shard wal bench"},
+	{"Monitor, back up and repair", "status doctor events trail snapshot leader shard wal bench"},
 	{"About tierq", "help errors completion version"},
 }
 
 // examples has the examples of the daily commands, by the command's path. Their lines are not wrapped.
 var examples = map[string]string{
 	"": `
-tierq dev                     # a fleet to try things; go on in another shell
+tierq dev                     # a local fleet; continue in another shell
 tierq queue create orders
 tierq send orders hello
 tierq receive orders --ack`,
@@ -26,6 +29,7 @@ tierq send orders reminder --delay 1h --dedup-id reminder-7
 seq 100 | tierq send orders --lines`,
 	"receive": `
 tierq receive orders --group billing --ack
+tierq receive orders billing --ack                    # the same
 tierq receive orders --group billing --follow --ack   # until Ctrl-C
 tierq receive orders --group billing --json           # prints the receipt`,
 	"settle ack": `
@@ -97,10 +101,13 @@ tierq queue purge orders --to 500   # up to this address
 tierq queue purge orders --all`,
 	"group create": `
 tierq group create orders billing
-tierq group create orders audit --start latest --lease 5m --max-attempts 10`,
+tierq group create orders audit --start latest --lease 5m --max-attempts 10
+tierq group create orders mail --dead-letter-queue orders-dlq`,
 	"group configure": `
 tierq group configure orders billing   # shows the options
 tierq group configure orders billing --delays 30s,5m,1h`,
+	"group describe": `
+tierq group describe orders billing`,
 	"group lag": `
 tierq group lag orders
 tierq group lag orders --by-partition`,
@@ -137,11 +144,11 @@ tierq doctor orders`,
 tierq events --queue orders --event quorum`,
 	"trail": `
 tierq trail
-tierq trail --queue acme/orders --call Purge   # who has purged this queue?
+tierq trail --queue acme/orders --call Purge   # who purged this queue?
 tierq trail --caller deploy --since 7d --json`,
 	"snapshot save": `
 tierq snapshot save --all backup/monday
-tierq snapshot save --all --base backup/monday backup/tuesday`,
+tierq snapshot save --all --base backup/monday backup/tuesday   # incremental`,
 	"snapshot restore": `
 tierq snapshot restore backup/monday --queue orders --as orders-old`,
 }

@@ -17,14 +17,14 @@ import (
 )
 
 func fleetHostCommand(a *app) *cobra.Command {
-	return parent("host", "let hosts join the fleet and leave it", hostList(a), hostDescribe(a), hostToken(a),
+	return parent("host", "list, add, drain and remove hosts (brokers)", hostList(a), hostDescribe(a), hostToken(a),
 		hostJoin(a), hostDrain(a), hostRemove(a), hostPauseRepair(a))
 }
 
 func hostID(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || id == 0 {
-		return 0, usagef("host %q: it is a number from 1, as `tierq host list` shows", text)
+		return 0, usagef("host %q: must be a number from 1, as `tierq host list` shows", text)
 	}
 	return id, nil
 }
@@ -33,7 +33,7 @@ func hostList(a *app) *cobra.Command {
 	var moves bool
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "show the hosts and what each has; with --moves the replicas that are being replaced",
+		Short: "list the hosts with their replica and leader counts",
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.ListHosts(ctx)
 			if err != nil {
@@ -46,7 +46,8 @@ func hostList(a *app) *cobra.Command {
 			return a.print(hostTable(l))
 		}),
 	}
-	c.Flags().BoolVar(&moves, "moves", false, "show the replicas that are, or should be, on their way, and what each waits for")
+	c.Flags().BoolVar(&moves, "moves", false,
+		"list the running and planned replica moves instead, and what each waits for")
 	return c
 }
 
@@ -132,7 +133,7 @@ func hostToken(a *app) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "make a token with which one new host can join, once; it is shown once, or written to --file",
+		Short: "create a single-use join token for a new host; the token is shown only once",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if ttl <= 0 || ttl > 7*24*time.Hour {
 				return usagef("--ttl %v: use up to 168h", ttl)
@@ -153,8 +154,9 @@ func hostToken(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it can be used")
-	c.Flags().StringVar(&file, "file", "", "write the token to this new file, as tierq host join --token-file takes it, and do not show it")
+	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
+	c.Flags().StringVar(&file, "file", "",
+		"write the token to this new file instead of printing it; pass the file to tierq host join --token-file")
 	return c
 }
 
@@ -162,12 +164,13 @@ func hostJoin(a *app) *cobra.Command {
 	var path, token, tokenFile string
 	c := &cobra.Command{
 		Use:   "join --config FILE --token TOKEN",
-		Short: "take a new host into a running fleet; then start it with `tierq serve` or `tierq witness`",
-		Long: "Take the host that a file describes into the fleet of the other hosts in the file's list. Its data directory must be empty. The\n" +
-			"files of the other hosts need no change.",
+		Short: "add a new host to a running fleet",
+		Long: "Add a new host to a running fleet. The command contacts the other hosts that the new host's\n" +
+			"configuration file lists. The new host's data directory must be empty. The other hosts' files need\n" +
+			"no change. Afterwards, start the host with `tierq serve` or `tierq witness`.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" {
-				return usagef("say --config: the YAML file of the new host")
+				return usagef("give --config: the YAML file of the new host")
 			}
 			token, err := joinToken(token, tokenFile)
 			if err != nil {
@@ -193,16 +196,18 @@ func hostJoin(a *app) *cobra.Command {
 			return a.printOne(t)
 		},
 	}
-	c.Flags().StringVar(&path, "config", "", "YAML file of the new host")
-	c.Flags().StringVar(&token, "token", "", "the token that tierq host token made")
-	c.Flags().StringVar(&tokenFile, "token-file", "", "a file with the token, which then is not in the list of processes")
+	c.Flags().StringVar(&path, "config", "", "configuration file (YAML) of the new host")
+	c.Flags().StringVar(&token, "token", "", "join token from tierq host token")
+	c.Flags().StringVar(&tokenFile, "token-file", "",
+		"file that contains the join token; unlike --token, this keeps the token out of the process list")
 	return c
 }
 
 func joinToken(token, path string) (string, error) {
 	switch {
 	case (token == "") == (path == ""):
-		return "", usagef("say --token or --token-file: `tierq host token --file join.token` makes such a file")
+		return "", usagef("give either --token or --token-file: `tierq host token --file join.token` creates such a " +
+			"file")
 	case token != "":
 		return token, nil
 	}
@@ -217,9 +222,10 @@ func hostDrain(a *app) *cobra.Command {
 	var cancel, noWait bool
 	c := &cobra.Command{
 		Use:   "drain HOST",
-		Short: "move every replica, leader and home away from a host, and wait for it",
-		Long: "Move every replica, leader and home away from a host. It goes on in the fleet when this command ends: run it again to see how far\n" +
-			"it is. Exit 4 when --timeout ends before the host is empty.",
+		Short: "move all replicas, leaders and homes off a host",
+		Long: "Move all replicas, leaders and group homes off a host, and wait until the host is empty. The drain\n" +
+			"continues in the fleet if this command ends; run the command again to see the progress. The exit\n" +
+			"code is 4 if --timeout (default 1h) ends first.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := hostID(args[0])
 			if err != nil {
@@ -236,8 +242,9 @@ func hostDrain(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&cancel, "cancel", false, "take new replicas again; moves that are under way end")
-	c.Flags().BoolVar(&noWait, "no-wait", false, "begin it and return")
+	c.Flags().BoolVar(&cancel, "cancel", false,
+		"stop the drain, so that the host accepts new replicas again")
+	c.Flags().BoolVar(&noWait, "no-wait", false, "start the operation, and do not wait for it to finish")
 	return c
 }
 
@@ -263,7 +270,8 @@ func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error
 		}
 		select {
 		case <-ctx.Done():
-			return &checkError{fmt.Sprintf("%s: it goes on; run `tierq host drain %d` again to watch", said, id)}
+			return &checkError{fmt.Sprintf("%s: it continues in the fleet; run `tierq host drain %d` again to "+
+				"watch", said, id)}
 		case <-time.After(drainPause):
 		}
 	}
@@ -307,10 +315,12 @@ func hostRemove(a *app) *cobra.Command {
 	var lost bool
 	c := &cobra.Command{
 		Use:   "remove HOST",
-		Short: "remove a drained host, or with --lost one that is gone for good; its id is never used again",
-		Long: "Remove a host that has no replicas any more. With --lost its replicas are replaced on other hosts without it, and it goes when that is\n" +
-			"done: say it only of a host that never comes back, as it is not taken back. A queue of two full replicas and a witness whose other full\n" +
-			"replica is behind loses what only the lost host had: `tierq leader get QUEUE` shows DATA_COPIES.",
+		Short: "remove a drained or lost host from the fleet",
+		Long: "Remove a host that has no replicas left. The host's id can never be used again.\n\n" +
+			"With --lost, the fleet first rebuilds the host's replicas on other hosts, and then removes the host.\n" +
+			"Use --lost only if the host will never return, because it cannot be undone. A queue with two full\n" +
+			"replicas and a witness can lose messages: if the other full replica is behind, whatever only the\n" +
+			"lost host stored is gone. Check DATA_COPIES in `tierq leader get QUEUE` first.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := hostID(args[0])
 			if err != nil {
@@ -331,7 +341,7 @@ func hostRemove(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&lost, "lost", false, "the host and its disk are gone for good")
+	c.Flags().BoolVar(&lost, "lost", false, "remove a host whose disk is lost permanently, without draining it")
 	return c
 }
 
@@ -339,25 +349,27 @@ func rebalanceCommand(a *app) *cobra.Command {
 	var dryRun, noWait bool
 	c := &cobra.Command{
 		Use:   "rebalance",
-		Short: "even out replicas and leaders among the hosts, and wait for it; --dry-run shows what would move",
-		Long: "Move replicas from the hosts that have the most to those that have the least, in distinct failure domains, and then leaders. A few moves go\n" +
-			"on at once; this command begins the next ones as they end. What is begun goes on without it: run it again to go on.",
+		Short: "spread replicas and leaders evenly over the hosts",
+		Long: "Move replicas from the hosts with the most to the hosts with the fewest, and then spread the\n" +
+			"leaders. The replicas of a partition stay in different failure domains.\n\n" +
+			"Only a few moves run at once, and the command starts the next ones as they finish. If the command\n" +
+			"ends early, the started moves still finish; run the command again for the rest.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				plan, err := c.Rebalance(ctx, true)
 				if err != nil {
-					return ifCancelled(err, "no move was begun")
+					return ifCancelled(err, "no move was started")
 				}
 				if err := a.print(rebalanceTable(plan)); err != nil || dryRun {
 					return err
 				}
 				return ifCancelled(a.rebalance(ctx, c, noWait),
-					"the moves that have begun go on in the fleet: run `tierq rebalance` again for the rest")
+					"the started moves continue in the fleet: run `tierq rebalance` again for the rest")
 			})
 		},
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "only show the moves")
-	c.Flags().BoolVar(&noWait, "no-wait", false, "begin as many moves as may go on at once, and return")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the planned moves, and change nothing")
+	c.Flags().BoolVar(&noWait, "no-wait", false, "start as many moves as can run at once, and do not wait for them")
 	return c
 }
 
@@ -375,7 +387,7 @@ func rebalanceTable(p *tierqv1.RebalanceResponse) *table {
 // rebalance begins moves until none is left, then moves the leaders.
 func (a *app) rebalance(ctx context.Context, c *client.Client, noWait bool) error {
 	said := ""
-	const goOn = ": run `tierq rebalance` again to go on"
+	const goOn = ": run `tierq rebalance` again to continue"
 	for {
 		plan, err := c.Rebalance(ctx, false)
 		if err != nil {

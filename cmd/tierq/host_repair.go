@@ -17,17 +17,18 @@ func hostPauseRepair(a *app) *cobra.Command {
 	var cancel bool
 	c := &cobra.Command{
 		Use:   "pause-repair HOST --for DURATION",
-		Short: "keep a host's replicas in place during planned work, however long the host is silent",
-		Long: "With repair_after in the hosts' files, the fleet makes the replicas of a silent host anew on other\n" +
-			"hosts. A pause puts that off for one host. Moves that have begun go on. A later pause replaces an\n" +
-			"earlier one.",
+		Short: "postpone the automatic repair of a host that is down for maintenance",
+		Long: "Postpone the automatic repair of one host, for example during maintenance. If the hosts'\n" +
+			"configuration sets repair_after, the fleet rebuilds the replicas of an unreachable host on other\n" +
+			"hosts. A pause keeps this host's replicas in place. Moves that have already started continue. A new\n" +
+			"pause replaces the previous one.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := hostID(args[0])
 			switch {
 			case err != nil:
 				return err
 			case cancel == cmd.Flags().Changed("for"):
-				return usagef("say --for DURATION, such as 2h, or --cancel")
+				return usagef("give either --for DURATION, such as 2h, or --cancel")
 			case !cancel && (d < time.Second || d > api.MaxRepairPause):
 				return usagef("--for %v: use 1s to 30d", d)
 			}
@@ -37,7 +38,7 @@ func hostPauseRepair(a *app) *cobra.Command {
 					return err
 				}
 				if res.RepairAfterMs == 0 {
-					a.complain("no host's file has repair_after, so the fleet repairs nothing by itself anyway")
+					a.complain("no host's configuration sets repair_after, so automatic repair is off anyway")
 				}
 				t := newTable("HOST", "RESULT", "UNTIL")
 				if cancel {
@@ -49,7 +50,7 @@ func hostPauseRepair(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&d, "for", 0, "how long, from now; at most 30d")
+	c.Flags().DurationVar(&d, "for", 0, "length of the pause, from now; at most 30d")
 	c.Flags().BoolVar(&cancel, "cancel", false, "end the pause")
 	return c
 }

@@ -106,7 +106,8 @@ func testHostDrain(t *testing.T) {
 	})
 	_, errs, exit = s.run("host", "drain", "1", "--timeout", "1s")
 	require.Equal(t, exitRefused, exit)
-	require.Contains(t, errs, "1 have nowhere to go: let another full host join: it goes on; run `tierq host drain 1` again")
+	require.Contains(t, errs, "1 have nowhere to go: let another full host join: it continues in the fleet; "+
+		"run `tierq host drain 1` again")
 }
 
 func TestRebalance(t *testing.T) { fleettest.Run(t, testRebalance) }
@@ -158,7 +159,7 @@ func testRebalanceOutOfTimeDuringACall(t *testing.T) {
 	})
 	_, stderr, exit := s.run("rebalance", "--timeout", "2s")
 	require.NotZero(t, exit, stderr)
-	require.Contains(t, stderr, "run `tierq rebalance` again to go on")
+	require.Contains(t, stderr, "run `tierq rebalance` again to continue")
 }
 
 func TestHostUsage(t *testing.T) { fleettest.Run(t, testHostUsage) }

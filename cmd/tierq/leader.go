@@ -13,14 +13,15 @@ import (
 )
 
 func leaderCommand(a *app) *cobra.Command {
-	return parent("leader", "show who leads a queue", leaderGet(a))
+	return parent("leader", "show the leaders of a queue's partitions", leaderGet(a))
 }
 
 func leaderGet(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "get QUEUE",
-		Short: "show the leader's host and term (leader_epoch), and how healthy the quorum is; exit 4 without a leader",
-		Args:  queueArgs,
+		Use: "get QUEUE",
+		Short: "show each partition's leader, Raft term (LEADER_EPOCH) and quorum state; the exit code is 4 if a " +
+			"partition has no leader",
+		Args: queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			q, err := c.DescribeQueue(ctx, args[0])
 			if err != nil {

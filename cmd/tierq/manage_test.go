@@ -144,7 +144,7 @@ func testAdminUsage(t *testing.T) {
 		"queue configure q --mode tape":           "work or log",
 		"queue configure q --ttl -1s":             "--ttl",
 		"group explain q g x":                     "address",
-		"group explain q g 4 --key k":             "exclude",
+		"group explain q g 4 --key k":             "cannot be combined",
 		"group configure q g --lease 13h":         "--lease",
 		"group configure q g --delays 1s,-1s":     "--delays",
 		"group configure q g --record-after 13h":  "--record-after",
@@ -163,7 +163,7 @@ func testAdminUsage(t *testing.T) {
 		"settle extend q r":                       "--lease",
 		"settle nack q r --delay 366d":            "--delay",
 		"dead redrive q":                          "--reason",
-		"dead redrive q 4 --reason x":             "exclude",
+		"dead redrive q 4 --reason x":             "cannot be combined",
 		"dead purge q --all --older -1s":          "--older",
 		"dead list q --older -1s":                 "--older",
 		"queue create log2 --mode work --ttl -1s": "--ttl",
@@ -237,7 +237,7 @@ func testDeadSelection(t *testing.T) {
 	out, errs, exit := s.run("dead", "redrive", "q", "--reason", "timeout", "--rate", "5", "--group", "g")
 	require.Equal(t, exitRefused, exit)
 	require.Equal(t, "REDRIVEN  SKIPPED\n2         0\n", out)
-	require.Contains(t, errs, "go on with --from 6")
+	require.Contains(t, errs, "continue with --from 6")
 	require.Equal(t, "REDRIVEN  SKIPPED\n2         0\n", run("dead redrive q --reason timeout --rate 5 --from 6"))
 	require.Equal(t, "PURGED\n4\n", run("dead purge q --all --limit 4"))
 	require.Equal(t, "PURGED\n1\n", run("dead purge q --older 0s --reason invalid"))

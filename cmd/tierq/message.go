@@ -18,23 +18,24 @@ import (
 )
 
 func messageCommand(a *app) *cobra.Command {
-	return parent("message", "retry, remove, bury or recover chosen messages in one group",
-		actCommand(a, tierqv1.Act_ACT_RETRY, "retry", "end the backoff of messages, and count no attempt",
-			"A dead letter is redriven."),
-		actCommand(a, tierqv1.Act_ACT_REMOVE, "remove", "finish messages for one group, for good",
+	return parent("message", "retry, remove, dead-letter or recover selected messages of a group",
+		actCommand(a, tierqv1.Act_ACT_RETRY, "retry", "retry messages now, without waiting for their backoff",
+			"This does not count as an attempt. A selected dead letter is redriven."),
+		actCommand(a, tierqv1.Act_ACT_REMOVE, "remove", "remove messages from one group permanently",
 			"Other groups keep the messages."),
-		actCommand(a, tierqv1.Act_ACT_BURY, "bury", "make dead letters of messages",
+		actCommand(a, tierqv1.Act_ACT_BURY, "bury", "move messages to the group's dead letters",
 			"A redrive brings them back."),
 		recoverCommand(a))
 }
 
 func recoverCommand(a *app) *cobra.Command {
-	c := actCommand(a, tierqv1.Act_ACT_RECOVER, "recover", "deliver messages that no group's filter has matched", "")
-	c.Long = "Deliver messages that no group's filter has matched, if the group's filter matches them now. They get\n" +
-		"new addresses, in their old order. Other groups whose filters match get them too. The command is safe\n" +
-		"to repeat.\n\n" +
-		"Say --all, name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by flags."
-	c.Flag("all").Usage = "all unmatched messages that the group's filter matches"
+	c := actCommand(a, tierqv1.Act_ACT_RECOVER, "recover",
+		"deliver messages that matched no filter when they were published", "")
+	c.Long = "Deliver messages that matched no group's filter when they were published, if this group's filter\n" +
+		"matches them now. The messages get new addresses, and keep their order. Other groups whose filters\n" +
+		"match also get them. The command is safe to repeat.\n\n" +
+		"Select messages with --all, with filter flags, or by address, each as ADDRESS or PARTITION:ADDRESS."
+	c.Flag("all").Usage = "select all unmatched messages that the group's filter now matches"
 	for _, name := range []string{"take-held", "state", "reason", "consumer"} {
 		c.Flag(name).Hidden = true
 	}
@@ -49,10 +50,11 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 	c := &cobra.Command{
 		Use:   verb + " QUEUE [ADDRESS...]",
 		Short: short,
-		Long: strings.ToUpper(short[:1]) + short[1:] + ". " + more + " The command is safe to repeat.\n\n" +
-			"Name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by the flags of\n" +
-			"`tierq browse`. Flags choose dead letters only with --state dead.\n" +
-			"A message that a consumer holds is named and left.",
+		Long: strings.ToUpper(short[:1]) + short[1:] + ". " + more + " The command is safe to repeat.\n\nSelect " +
+			"messages with --all, with the filter flags of `tierq browse`, or by address, each as\nADDRESS or " +
+			"PARTITION:ADDRESS. The flags select dead letters only with --state dead.\n\nA message that is leased to " +
+			"a consumer is skipped and reported, unless you give --take-held.\nThe column LEASED counts the skipped " +
+			"messages; a pipe and --json call that column HELD.",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			req.Queue, req.Partition = args[0], in.given
 			req.Query, err = which.query(cmd)
@@ -60,9 +62,9 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 			case err != nil:
 				return err
 			case len(args) > 1 && (all || req.Query != nil):
-				return usagef("addresses exclude --all and the flags that choose messages")
+				return usagef("addresses cannot be combined with --all or with flags that select messages")
 			case len(args) == 1 && !all && req.Query == nil:
-				return usagef("name addresses, choose messages with flags such as --key, or say --all")
+				return usagef("name addresses, select messages with flags such as --key, or give --all")
 			}
 			calls, err := actCalls(req, args[1:])
 			if err != nil {
@@ -73,13 +75,14 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 	}
 	fs := c.Flags()
 	fs.StringVar(&req.Group, "group", "", "consumer group (default: the queue's default group)")
-	fs.BoolVar(&all, "all", false, "all messages of the group that are not dead")
-	fs.BoolVar(&req.DryRun, "dry-run", false, "count only")
-	fs.BoolVar(&req.TakeHeld, "take-held", false, "also take messages that consumers hold")
+	fs.BoolVar(&all, "all", false, "select all messages of the group, except dead letters")
+	fs.BoolVar(&req.DryRun, "dry-run", false, "count the matching messages, and change nothing")
+	fs.BoolVar(&req.TakeHeld, "take-held", false,
+		"include messages that are leased to consumers; their receipts become invalid")
 	if act == tierqv1.Act_ACT_BURY {
-		fs.StringVar(&req.Reason, "why", "", `the reason of the dead letters (default "buried by an operator")`)
+		fs.StringVar(&req.Reason, "why", "", "reason to record on the dead letters (default \"buried by an operator\")")
 	}
-	in.add(c, "all; an address needs one when there are several")
+	in.add(c, "all; an address needs a partition if the queue has several")
 	which.add(c)
 	return c
 }
@@ -104,7 +107,7 @@ func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierq
 			address, err = strconv.ParseUint(word, 10, 64)
 		}
 		if err != nil || address == 0 {
-			return nil, usagef("address %.80q: it is a number from 1, or PARTITION:ADDRESS without --partition", word)
+			return nil, usagef("address %.80q: must be a number from 1, or PARTITION:ADDRESS without --partition", word)
 		}
 		byPartition[partition] = append(byPartition[partition], address)
 	}
@@ -155,7 +158,7 @@ func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) er
 	t.add(sum.Matched, sum.Changed, sum.Held)
 	left := nameHeld(t, sum)
 	if printErr := a.printOne(t); err != nil {
-		a.complain("not all is done: repeat the command")
+		a.complain("the command did not finish: repeat it")
 		return errors.Join(printErr, err)
 	} else if printErr != nil || left == nil {
 		return printErr
@@ -188,11 +191,11 @@ func nameHeld(t *table, sum *tierqv1.ActOnMessagesResponse) error {
 			if m.Consumer != "" {
 				holder = strconv.Quote(m.Consumer)
 			}
-			names = append(names, fmt.Sprintf("%d:%d is held by %s", m.Partition, m.Address, holder))
+			names = append(names, fmt.Sprintf("%d:%d is leased to %s", m.Partition, m.Address, holder))
 		}
 	}
 	if t.also("held_messages", list); sum.Held > heldNamed {
-		names = append(names, fmt.Sprintf("and %d more are held", sum.Held-heldNamed))
+		names = append(names, fmt.Sprintf("and %d more are leased", sum.Held-heldNamed))
 	}
 	return &checkError{strings.Join(names, ", ") + ": --take-held takes a message from its consumer"}
 }

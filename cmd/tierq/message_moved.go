@@ -67,7 +67,7 @@ func (a *app) noteUnreachedBy(ctx context.Context, c *client.Client, req *tierqv
 	if proto.Equal(q, &tierqv1.MessageQuery{States: q.States, ReasonPrefix: q.ReasonPrefix}) {
 		res, err := c.ListMovedLetters(ctx, list)
 		if res.GetMatched() > 0 {
-			a.complain(fmt.Sprintf("this leaves out the letters that have moved to the dead-letter queue %s: %s",
+			a.complain(fmt.Sprintf("this leaves out the dead letters that have moved to the dead-letter queue %s: %s",
 				res.DeadLetterQueue, movedAdvice(req)))
 		}
 		if err == nil && (res.Matched > 0 || res.NextAddress == 0) {
@@ -114,6 +114,6 @@ func explainMoved(ctx context.Context, c *client.Client, req *tierqv1.ExplainGro
 	if res.GetMatched() == 0 {
 		return "" // The host's text names the possibility.
 	}
-	return fmt.Sprintf("it has died, and lies in the dead-letter queue %s: to bring it back, %s",
+	return fmt.Sprintf("the message was moved to the dead-letter queue %s: to bring it back, %s",
 		res.DeadLetterQueue, movedAdvice(retry))
 }

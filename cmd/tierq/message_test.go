@@ -58,7 +58,7 @@ func testFindAndAct(t *testing.T) {
 		typed{line: "receive q --group g --wait 20s --ack", out: "^a2\n$"},
 		typed{line: "browse q --group audit --text a1", out: " ready "},
 
-		typed{line: "message retry q --group g --all", out: sums("2 1 1"), errs: c1 + ` is held by "w7"`},
+		typed{line: "message retry q --group g --all", out: sums("2 1 1"), errs: c1 + ` is leased to "w7"`},
 		typed{line: "receive q --group g --wait 20s --ack --json", out: `"attempt":2,.*"b1"`},
 
 		typed{line: "message bury q --group g --json " + c1, exit: exitRefused, errs: "--take-held",
@@ -70,14 +70,14 @@ func testFindAndAct(t *testing.T) {
 		typed{line: "message retry q --group g --state dead", out: sums("1 1 0")},
 		typed{line: "receive q --group g --wait 20s --ack", out: "^c1\n$"},
 
-		typed{line: "message remove q --group g", exit: exitUsage, errs: "or say --all"},
+		typed{line: "message remove q --group g", exit: exitUsage, errs: "or give --all"},
 		typed{line: "message remove q --group g --key=", exit: exitUsage, errs: "--key is empty"},
-		typed{line: "message remove q 1 --all", exit: exitUsage, errs: "addresses exclude"},
+		typed{line: "message remove q 1 --all", exit: exitUsage, errs: "addresses cannot be combined"},
 		typed{line: "message remove q 1:x", exit: exitUsage, errs: "PARTITION:ADDRESS"},
 		typed{line: "message remove q 1 --group g", exit: exitUsage, errs: "addresses are of one partition"},
 		typed{line: "message remove q --group g --state ready", exit: exitUsage, errs: "name both states"},
 		typed{line: "message remove q --group g --state finished", exit: exitUsage, errs: "leave that state out"},
-		typed{line: "browse q --state lost", exit: exitUsage, errs: "it is ready, in-flight"},
+		typed{line: "browse q --state lost", exit: exitUsage, errs: "must be ready, in-flight"},
 		typed{line: "browse q --since yesterday", exit: exitUsage, errs: "how long ago"},
 		typed{line: "browse q --since 1h --until 2h", exit: exitUsage, errs: "must lie after"},
 		typed{line: "browse q --text " + strings.Repeat("x", 256), exit: exitUsage, errs: "text: more than 255"},

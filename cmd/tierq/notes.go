@@ -35,8 +35,9 @@ func (a *app) notePartialGroups(ctx context.Context, c *client.Client, queue str
 	q, _ := c.LocateQueue(ctx, queue) // The table is of use without the note.
 	for _, g := range groups {
 		if have, want := len(g.Partitions), len(q.GetPartitions()); have < want {
-			a.complain(fmt.Sprintf("group %s is in %d of %d partitions, and its sums leave out the others: "+
-				"complete it with %s", g.Name, have, want, advice.Command("tierq group create %s %s", queue, g.Name)))
+			a.complain(fmt.Sprintf("group %s is in %d of %d partitions, so its totals leave out the others: complete "+
+				"it with %s",
+				g.Name, have, want, advice.Command("tierq group create %s %s", queue, g.Name)))
 		}
 	}
 }

@@ -106,17 +106,17 @@ func (f *optionFlags[M]) read(o optionFlag) (any, error) {
 	switch v := o.variable.(type) {
 	case *time.Duration:
 		if o.Unit == definitions.Lease && (*v < 0 || *v > queue.MaxLeaseMs*time.Millisecond) {
-			return nil, usagef("%s are 0 to 12h", f.named(o.Unit))
+			return nil, usagef("%s must be 0 to 12h", f.named(o.Unit))
 		}
 		if *v < 0 {
-			return nil, usagef("%s cannot be below zero", f.named(o.Unit))
+			return nil, usagef("%s cannot be negative", f.named(o.Unit))
 		}
 		return v.Truncate(time.Millisecond), nil
 	case *[]time.Duration:
 		var list []time.Duration
 		for _, d := range *v {
 			if d < 0 {
-				return nil, usagef("--%s %s: none is below 0", o.Flag(), d)
+				return nil, usagef("--%s %s: a delay cannot be negative", o.Flag(), d)
 			}
 			list = append(list, d.Truncate(time.Millisecond))
 		}
@@ -132,7 +132,7 @@ func (f *optionFlags[M]) read(o optionFlag) (any, error) {
 		}
 	case *string:
 		if words := o.Words(); words != nil && !slices.Contains(words, *v) {
-			return nil, usagef("--%s %q: it is %s", o.Flag(), *v, strings.Join(words, " or "))
+			return nil, usagef("--%s %q: must be %s", o.Flag(), *v, strings.Join(words, " or "))
 		}
 	}
 	return reflect.ValueOf(o.variable).Elem().Interface(), nil
@@ -141,7 +141,8 @@ func (f *optionFlags[M]) read(o optionFlag) (any, error) {
 // thousandths converts a factor or a percentage.
 func (f *optionFlags[M]) thousandths(n, scale float64) (any, error) {
 	if !(n >= 0 && n <= 100) {
-		return nil, usagef("%s is 1 to 100, %s 0 to 100", f.named(definitions.Factor), f.named(definitions.Percent))
+		return nil, usagef("%s must be 1 to 100, and %s 0 to 100",
+			f.named(definitions.Factor), f.named(definitions.Percent))
 	}
 	return uint32(math.Round(n * scale)), nil
 }

@@ -11,12 +11,12 @@ type partitionFlag struct{ given *uint32 }
 
 // add adds the flag; without it the command means what missing says.
 func (f *partitionFlag) add(c *cobra.Command, missing string) {
-	c.Flags().Var(f, "partition", "one partition of the queue, from 0 (default: "+missing+")")
+	c.Flags().Var(f, "partition", "partition number, from 0 (default: "+missing+")")
 }
 
 const (
 	allPartitions = "all"
-	onlyPartition = "the only one; must be named when there are several"
+	onlyPartition = "the only partition; required if the queue has several"
 )
 
 // list is for calls that take at most one.
@@ -39,7 +39,7 @@ func (f *partitionFlag) String() string {
 func (f *partitionFlag) Set(s string) error {
 	n, err := strconv.ParseUint(s, 10, 32)
 	if err != nil {
-		return usagef("--partition %q: it is a number from 0", s)
+		return usagef("--partition %q: must be a number from 0", s)
 	}
 	p := uint32(n)
 	f.given = &p

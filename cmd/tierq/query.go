@@ -28,14 +28,15 @@ const stateWords = "ready, in-flight, retrying, delayed, blocked, dead or finish
 func (f *queryFlags) add(c *cobra.Command) {
 	fs := c.Flags()
 	fs.StringVar(&f.key, "key", "", "only messages with this key")
-	fs.StringArrayVar(&f.headers, "header", nil, "only those with this header, as name=value; may be repeated")
-	fs.StringArrayVar(&f.clauses, "filter", nil, "only what a group with this filter would get; may be repeated")
-	fs.StringVar(&f.text, "text", "", "only those whose body contains this text")
-	fs.StringVar(&f.since, "since", "", "only those published since a time, or so long ago: 2030-01-02T15:04:05Z, 2h")
-	fs.StringVar(&f.until, "until", "", "only those published before a time, or so long ago")
-	fs.StringSliceVar(&f.states, "state", nil, "only those in one of these states in the group: "+stateWords)
-	fs.StringVar(&f.reason, "reason", "", "only those whose last failure in the group begins so")
-	fs.StringVar(&f.consumer, "consumer", "", "only those that this consumer holds")
+	fs.StringArrayVar(&f.headers, "header", nil, "only messages with this header, as name=value; may be repeated")
+	fs.StringArrayVar(&f.clauses, "filter", nil, "only messages that match this group filter; may be repeated")
+	fs.StringVar(&f.text, "text", "", "only messages whose body contains this text")
+	fs.StringVar(&f.since, "since", "",
+		"only messages published since this time, such as 2030-01-02T15:04:05Z, or 2h for two hours ago")
+	fs.StringVar(&f.until, "until", "", "only messages published before this time, written like --since")
+	fs.StringSliceVar(&f.states, "state", nil, "only messages in one of these states in the group: "+stateWords)
+	fs.StringVar(&f.reason, "reason", "", "only messages whose last failure reason in the group begins with this text")
+	fs.StringVar(&f.consumer, "consumer", "", "only messages that are leased to this consumer")
 }
 
 // query returns nil without a condition. An empty value is refused: an unset variable of a script would widen the
@@ -55,7 +56,7 @@ func (f *queryFlags) query(c *cobra.Command) (*tierqv1.MessageQuery, error) {
 	for _, word := range f.states {
 		state := tierqv1.MessageState_value["MESSAGE_STATE_"+strings.ToUpper(strings.ReplaceAll(word, "-", "_"))]
 		if state == 0 {
-			return nil, usagef("--state %.80q: it is %s", word, stateWords)
+			return nil, usagef("--state %.80q: must be %s", word, stateWords)
 		}
 		q.States = append(q.States, tierqv1.MessageState(state))
 	}
@@ -151,9 +152,10 @@ func (a *app) find(ctx context.Context, req *tierqv1.FindMessagesRequest, limit 
 	}
 	t.also("next_cursor", next.String())
 	if err != nil {
-		return errors.Join(err, a.printPart(t, "the search is not at its end: go on with --cursor %s", &next))
+		return errors.Join(err, a.printPart(t, "the search did not finish: continue with --cursor %s", &next))
 	}
-	return a.printPart(t, "the search stops after row %d: go on with --cursor %s, or raise --limit", len(found), &next)
+	return a.printPart(t,
+		"the search stopped after row %d: continue with --cursor %s, or raise --limit", len(found), &next)
 }
 
 func (a *app) foundTable(found []*tierqv1.FoundMessage, inGroup bool) *table {

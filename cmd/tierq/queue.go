@@ -14,7 +14,7 @@ import (
 )
 
 func queueCommand(a *app) *cobra.Command {
-	return parent("queue", "create, list, describe, configure, grow, pause, purge and delete queues",
+	return parent("queue", "manage queues",
 		queueCreate(a), queueList(a), queueDescribe(a), queueDelete(a), queueConfigure(a),
 		queueGrow(a), queuePause(a), queueResume(a), queuePurge(a),
 		queueUsage(a))
@@ -28,10 +28,12 @@ func queueCreate(a *app) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "create NAME",
-		Short: "create a queue; one that has the given options already is answered `existed`",
-		Long: "Create a queue. If the queue exists, only the given flags are compared. The values 0, false,\n" +
-			"none, reject, available and work ask for nothing. A difference is refused with both values:\n" +
-			"`tierq queue configure` changes the queue.",
+		Short: "create a queue; safe to repeat",
+		Long: "Create a queue. The command is safe to repeat: if the queue exists with the given options, RESULT is\n" +
+			"\"existed\".\n\n" +
+			"Only the flags that you give are compared with an existing queue. The default values 0, false, none,\n" +
+			"reject, available and work count as not given. The command refuses a difference, and shows both\n" +
+			"values. Use `tierq queue configure` to change a queue.",
 		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := options.check(); err != nil {
@@ -49,10 +51,13 @@ func queueCreate(a *app) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.Uint32Var(&req.Partitions, "partitions", 0, "partitions, 1 to 64: each has its own leader, order holds within each (default 1)")
+	f.Uint32Var(&req.Partitions, "partitions", 0,
+		"number of partitions, 1 to 64; each has its own leader and its own message order (default 1)")
 	f.Uint32Var(&req.Replicas, "replicas", 0,
-		"full replicas: 2 with one witness, 3, or 5; 1 on a single server (default: what the fleet can hold)")
-	f.Uint32Var(&req.Witnesses, "witnesses", 0, "witness replicas")
+		"number of full replicas (replication factor): 3, 5, or 2 with one witness; 1 on a single server (default: "+
+			"chosen to fit the fleet)")
+	f.Uint32Var(&req.Witnesses, "witnesses", 0,
+		"number of witnesses, which vote but store no messages: 1 with --replicas 2, otherwise 0")
 	options.add(c)
 	return c
 }
@@ -81,7 +86,7 @@ func queueList(a *app) *cobra.Command {
 	var noCounts bool
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "list queues with their messages by state",
+		Short: "list queues with their message counts",
 		Long:  queueListHelp,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			qs, err := a.listQueues(ctx, c, &selected, limit)
@@ -100,11 +105,12 @@ func queueList(a *app) *cobra.Command {
 			return a.print(t)
 		}),
 	}
-	c.Flags().StringVar(&selected.Prefix, "prefix", "", "only queues whose names begin so")
+	c.Flags().StringVar(&selected.Prefix, "prefix", "", "only queues whose names begin with this text")
 	c.Flags().StringVar(&selected.After, "after", "", "only queues whose names sort after this one")
-	c.Flags().Uint32Var(&limit, "limit", 0, "at most so many queues; 0 lists all")
-	c.Flags().BoolVar(&selected.SkipCold, "skip-cold", false, "leave out the queues whose partitions are all cold")
-	c.Flags().BoolVar(&noCounts, "no-counts", false, "leave out the last three columns, which take a call a queue")
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of queues; 0 lists all")
+	c.Flags().BoolVar(&selected.SkipCold, "skip-cold", false, "leave out queues whose partitions are all cold (idle)")
+	c.Flags().BoolVar(&noCounts, "no-counts", false,
+		"leave out the message counts, which are all columns after QUORUM and cost one call per queue")
 	return c
 }
 
@@ -117,7 +123,7 @@ func (a *app) listQueues(
 			return nil, err
 		}
 		if limit > 0 && len(qs) == int(limit) {
-			a.complain("more queues follow: go on with --after " + qs[limit-1].Name)
+			a.complain("more queues follow: continue with --after " + qs[limit-1].Name)
 			break
 		}
 		qs = append(qs, q)

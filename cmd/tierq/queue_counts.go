@@ -14,16 +14,15 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-const queueListHelp = `List the queues. BACKLOG counts the unfinished messages of the group that has the most, or all
-messages of a work queue without a group. READY, IN_FLIGHT, RETRYING, DELAYED, BLOCKED and DEAD are the states that
-` + "`tierq group lag --help`" + ` defines. They are sums over all groups, so a message counts once for each group that
-has not finished it.
-
-In a pipe and in --json the state retrying is IN_BACKOFF. WAITING there is the sum of ready, retrying, delayed and
-blocked, or all stored messages of a queue without a group.
-
-A queue without a leader shows "-", and null in --json. So do the queues that are left when none has answered for 3s,
-or when --timeout ends.`
+const queueListHelp = "List the queues with their message counts.\n" +
+	"BACKLOG is the number of unfinished messages in the group that is furthest behind. For a work queue\n" +
+	"without a group, BACKLOG counts all messages.\n\n" +
+	"READY, IN_FLIGHT, RETRYING, DELAYED, BLOCKED and DEAD are totals over all groups, so a message\n" +
+	"counts once for each group that has not finished it. `tierq group lag --help` defines these states.\n\n" +
+	"In a pipe and in --json, RETRYING is named IN_BACKOFF. There, WAITING is the sum of the ready,\n" +
+	"retrying, delayed and blocked messages, or all stored messages of a queue without a group.\n\n" +
+	"A queue that could not be counted shows \"-\", or null in --json. That happens if the queue has no\n" +
+	"leader, if no queue has answered for 3s, or if --timeout ends."
 
 const (
 	// countsPatience is how long the counting goes on after the last answer, unless --timeout is given.

@@ -20,17 +20,20 @@ func queueGrow(a *app) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "grow QUEUE",
-		Short: "give a queue without key order more partitions, and wait for them",
-		Long: "Give a queue more partitions while it is used. They are made, with every group in each, and then opened all at once; nothing is\n" +
-			"moved. It goes on when this command ends, or the host that does it: the same again waits for it. What is not open yet is taken\n" +
-			"back by --cancel. Dedup ids hold on either side of a growth, not over it.",
+		Short: "add partitions to a queue without key order",
+		Long: "Add partitions to a queue without key order, while the queue is in use. The fleet creates the new\n" +
+			"partitions with all groups, and then opens them at once. Existing messages are not moved.\n\n" +
+			"The operation continues if this command ends or a host fails; run the command again to wait for it.\n" +
+			"--cancel removes the new partitions if they are not open yet.\n\n" +
+			"A dedup id may map to another partition afterwards, so a publish that is repeated across the change\n" +
+			"can be stored twice.",
 		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cancel == cmd.Flags().Changed("partitions") {
-				return usagef("say --partitions N, or --cancel")
+				return usagef("give either --partitions N or --cancel")
 			}
 			if !cancel && partitions == 0 {
-				return usagef("--partitions begins at 1")
+				return usagef("--partitions must be at least 1")
 			}
 			return a.withClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
 				var q *tierqv1.Queue
@@ -47,9 +50,9 @@ func queueGrow(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&partitions, "partitions", 0, "partitions that there shall be in all, at most 64")
-	c.Flags().BoolVar(&cancel, "cancel", false, "take back the partitions that are not open yet")
-	c.Flags().BoolVar(&noWait, "no-wait", false, "begin it and return")
+	c.Flags().Uint32Var(&partitions, "partitions", 0, "new total number of partitions, at most 64")
+	c.Flags().BoolVar(&cancel, "cancel", false, "remove the new partitions that are not open yet")
+	c.Flags().BoolVar(&noWait, "no-wait", false, "start the operation, and do not wait for it to finish")
 	return c
 }
 
@@ -67,13 +70,13 @@ func (a *app) awaitGrowth(ctx context.Context, c *client.Client, q *tierqv1.Queu
 		if q.GetGrowingTo() != 0 {
 			seen = time.Now()
 		} else if time.Since(seen) > growthGone {
-			return nil, code.New(code.MutationFenced, "the growth of queue %q was cancelled", q.GetName())
+			return nil, code.New(code.MutationFenced, "adding partitions to queue %q was cancelled", q.GetName())
 		}
 		select {
 		case <-ctx.Done():
 			return nil, code.Maybe(code.DeadlineExceeded, ctx.Err(),
-				"queue %q has %d partitions and goes on growing to "+
-					"%d: the same command waits for it, --cancel ends it; %s tells what it waits for",
+				"queue %q has %d partitions and is still growing to %d: repeat the command to wait, or stop with "+
+					"--cancel; %s shows what it waits for",
 				q.GetName(), len(q.GetPartitions()), partitions, advice.Command("tierq queue describe %s", q.GetName()))
 		case <-time.After(growthLook):
 		}

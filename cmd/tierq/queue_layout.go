@@ -21,16 +21,18 @@ type layoutFlags struct {
 
 func (l *layoutFlags) add(c *cobra.Command) {
 	l.cmd = c
-	const fixed = "refused unless it is what the queue has"
+	const fixed = "refused unless it equals the queue's current value"
 	f := c.Flags()
-	f.Uint32Var(&l.partitions, "partitions", 0, fixed+": see tierq queue grow")
+	f.Uint32Var(&l.partitions, "partitions", 0, fixed+"; tierq queue grow adds partitions")
 	f.StringVar(&l.ordering, "ordering", "", fixed)
-	f.Uint32Var(&l.replicas, "replicas", 0, "change the layout: 3 or 5 full replicas, or 2 with a witness")
-	f.Uint32Var(&l.witnesses, "witnesses", 0, "change the layout: 1 with --replicas 2, else 0")
-	f.BoolVar(&l.all, "all", false, "the layout of all queues of all tenants, and of new queues; in place of QUEUE")
-	f.BoolVar(&l.dryRun, "dry-run", false, "only show what a change of layout would move, and the room that it needs")
-	f.BoolVar(&l.cancel, "cancel", false, "take an unfinished change of layout back")
-	f.BoolVar(&l.noWait, "no-wait", false, "begin the change of layout and return")
+	f.Uint32Var(&l.replicas, "replicas", 0, "new number of full replicas: 3, 5, or 2 with a witness")
+	f.Uint32Var(&l.witnesses, "witnesses", 0, "new number of witnesses: 1 with --replicas 2, otherwise 0")
+	f.BoolVar(&l.all, "all", false,
+		"instead of QUEUE: change the layout of all queues of all tenants, and the default for new queues")
+	f.BoolVar(&l.dryRun, "dry-run", false,
+		"show what a layout change would move and how much disk space it needs, and change nothing")
+	f.BoolVar(&l.cancel, "cancel", false, "undo an unfinished layout change")
+	f.BoolVar(&l.noWait, "no-wait", false, "start the layout change, and do not wait for it to finish")
 }
 
 func (l *layoutFlags) given(name string) bool { return l.cmd.Flags().Changed(name) }
@@ -46,7 +48,7 @@ func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	case l.cancel && (l.given("replicas") || l.given("witnesses")):
 		return usagef("--cancel returns to the former layout: leave --replicas and --witnesses out")
 	case l.all && len(args) > 0:
-		return usagef("say a queue or --all, not both")
+		return usagef("give a queue or --all, not both")
 	case l.all && l.given("tenant"):
 		return usagef("--all is for the queues of all tenants: leave --tenant out, or name a queue")
 	}
@@ -86,8 +88,9 @@ func (l *layoutFlags) change(has catalog.Layout) (*tierqv1.LayoutChange, error) 
 		return c, nil
 	}
 	if !want.Replicated() {
-		return nil, usagef("--replicas %d --witnesses %d is no layout: say --replicas 3, --replicas 5, or "+
-			"--replicas 2 --witnesses 1", want.Replicas, want.Witnesses)
+		return nil, usagef("--replicas %d --witnesses %d is not a valid layout: use --replicas 3, --replicas 5, or "+
+			"--replicas 2 --witnesses 1",
+			want.Replicas, want.Witnesses)
 	}
 	c.Replicas, c.Witnesses = want.Replicas, want.Witnesses
 	return c, nil

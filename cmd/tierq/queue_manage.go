@@ -17,13 +17,13 @@ func queuePurge(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
-		Short: "remove all messages, or those up to an address, for every group",
-		Long: "Remove messages whatever groups do with them: leased, delayed and dead ones too. A consumer that holds one finds its\n" +
-			"ack without effect. Messages that are published meanwhile stay.",
+		Short: "delete all messages, or those up to an address, for every group",
+		Long: "Delete a queue's messages for every group, including leased, delayed and dead ones. A later ack of a\n" +
+			"purged message has no effect. Messages that are published during the purge stay.",
 		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if req.All == (req.ToAddress > 0) {
-				return usagef("say --all, or --to ADDRESS")
+				return usagef("give either --all or --to ADDRESS")
 			}
 			req.Queue, req.Partition = args[0], in.given
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -37,18 +37,19 @@ func queuePurge(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&req.All, "all", false, "all that is there now")
-	c.Flags().Uint64Var(&req.ToAddress, "to", 0, "everything up to this address")
-	in.add(c, "all; --to needs it when there are several")
+	c.Flags().BoolVar(&req.All, "all", false, "delete all messages that are stored now")
+	c.Flags().Uint64Var(&req.ToAddress, "to", 0, "delete all messages up to this address (offset)")
+	in.add(c, "all; required with --to if the queue has several partitions")
 	return c
 }
 
 func queuePause(a *app) *cobra.Command {
-	return queueSwitch(a, "pause", "hand out nothing from a queue; publishing, acks and leases go on", (*client.Client).PauseQueue)
+	return queueSwitch(a, "pause",
+		"pause delivery from a queue; publishing, current leases and acks still work", (*client.Client).PauseQueue)
 }
 
 func queueResume(a *app) *cobra.Command {
-	return queueSwitch(a, "resume", "hand out from a queue again", (*client.Client).ResumeQueue)
+	return queueSwitch(a, "resume", "resume delivery from a paused queue", (*client.Client).ResumeQueue)
 }
 
 func queueSwitch(a *app, use, short string, do func(*client.Client, context.Context, string) (*tierqv1.Queue, error)) *cobra.Command {
@@ -73,12 +74,15 @@ func queueConfigure(a *app) *cobra.Command {
 	var layout layoutFlags
 	c := &cobra.Command{
 		Use:   "configure [QUEUE]",
-		Short: "change options or the layout of a queue; without flags, show the options",
-		Long: "Change the options whose flags are given, and show all. The change is refused when somebody else has\n" +
-			"made one meanwhile.\n\n" +
-			"--replicas and --witnesses move the queue to another layout while it is used, and wait for that. The\n" +
-			"fleet goes on when this command ends: run it again to watch. Exit 4 when --timeout (default 1h) ends\n" +
-			"first. --all without a layout shows the layout of new queues, and what is left to change.",
+		Short: "change a queue's options or replica layout, or show the options if no flag is given",
+		Long: "Change the options whose flags you give, and show all options. The command refuses if someone else\n" +
+			"changes the queue at the same time.\n\n" +
+			"--replicas and --witnesses change the queue's layout, its number of full replicas and witnesses,\n" +
+			"while the queue is in use. The command waits until the change is complete. The change continues in\n" +
+			"the fleet if the command ends; run the command again to see the progress. The exit code is 4 if\n" +
+			"--timeout (default 1h) ends first.\n\n" +
+			"--all without --replicas and --witnesses shows the default layout for new queues, and how many\n" +
+			"partitions still have to change.",
 		Args: layout.checkArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if layout.all {
@@ -131,7 +135,7 @@ func (a *app) configureQueue(ctx context.Context, name string, options *optionFl
 	case layout.dryRun:
 		return r.printForecast(res)
 	case layout.cancel && res.Queues == 0 && res.PartitionsLeft == 0:
-		a.complain("the queue has no unfinished change of layout, and keeps its layout of " + layoutOf(q).String())
+		a.complain("the queue has no unfinished layout change, and keeps its layout of " + layoutOf(q).String())
 	case res != nil && layout.noWait:
 		fmt.Fprintln(a.err, layoutProgress(res))
 	case res != nil:

@@ -91,7 +91,8 @@ func (r relayout) await(ctx context.Context,
 			}
 			select {
 			case <-ctx.Done():
-				return &checkError{said + ": the fleet goes on; the same command watches, and --cancel takes it back"}
+				return &checkError{said + ": the change continues in the fleet; repeat the command to watch, or undo " +
+					"the change with --cancel"}
 			case <-time.After(drainPause):
 			}
 			switch now, err := r.call(ctx, c, nil); {
@@ -99,7 +100,7 @@ func (r relayout) await(ctx context.Context,
 				return err
 			case err != nil:
 			case now.Replicas != first.Replicas && first.Queues > 0 && r.queue != "":
-				return code.New(code.MutationFenced, "somebody has cancelled the change, or asked for another layout")
+				return code.New(code.MutationFenced, "someone has cancelled the change, or requested another layout")
 			default:
 				res, now.Queues = now, first.Queues
 			}

@@ -16,16 +16,16 @@ func testLayoutFlagsAreChecked(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	for line, want := range map[string]string{
-		"queue configure q --replicas 4":                "--replicas 4 --witnesses 0 is no layout",
-		"queue configure q --replicas 3 --witnesses 1":  "is no layout",
-		"queue configure --all --witnesses 0":           "say --replicas 3",
+		"queue configure q --replicas 4":                "--replicas 4 --witnesses 0 is not a valid layout",
+		"queue configure q --replicas 3 --witnesses 1":  "is not a valid layout",
+		"queue configure --all --witnesses 0":           "use --replicas 3",
 		"queue configure q --all --replicas 3":          "a queue or --all",
 		"queue configure --all --replicas 3 --ttl 1h":   "give --ttl in a command of its own",
 		"queue configure q --dry-run --ttl 1h":          "give --ttl in a command of its own",
 		"queue configure --all --replicas 3 --tenant t": "leave --tenant out",
 		"queue configure q --cancel --replicas 3":       "leave --replicas and --witnesses out",
-		"host pause-repair 2":                           "say --for DURATION",
-		"host pause-repair 2 --for 1h --cancel":         "say --for DURATION",
+		"host pause-repair 2":                           "give either --for DURATION",
+		"host pause-repair 2 --for 1h --cancel":         "give either --for DURATION",
 		"host pause-repair 2 --for 31d":                 "use 1s to 30d",
 		"host pause-repair two --for 1h":                "tierq host list",
 	} {
@@ -80,7 +80,7 @@ func testChangeOfLayout(t *testing.T) {
 	require.Equal(t, []string{"ffffww", "ffw", "ffw"}, []string{roles("shop/orders"), roles("other"), roles("later")})
 
 	_, said = f.ok("host pause-repair 2 --for 2h")
-	require.Contains(t, said, "repairs nothing by itself")
+	require.Contains(t, said, "automatic repair is off")
 	require.Contains(t, f.rows("host repair", "host list"), "2 paused")
 	require.Contains(t, f.refused("host pause-repair 9 --for 1h"), "UNKNOWN_HOST")
 }

@@ -11,12 +11,16 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-const queueUsageHelp = `Show which queues hold the bytes, the largest first. An operator sees the queues of all
-tenants, unless --tenant names one. BYTES counts the bodies, keys and headers of one copy, dead letters included.
-WAITING counts the unfinished messages of the group that has the most; a terminal calls that column BACKLOG.
-DELAYED counts the messages that were published with a delay, due or not; a terminal calls it WITH_DELAY.
+const queueUsageHelp = `Show how much each queue stores, the largest first. An operator sees the queues of all tenants,
+unless --tenant names one.
 
-The figures are a few seconds old, and need no leader. A queue shows "-" if a partition has no replica that reports.`
+BYTES counts the bodies, keys and headers on one replica, including dead letters. BACKLOG counts the
+unfinished messages of the group that is furthest behind. WITH_DELAY counts the messages that were
+published with a delay, whether or not they are due. A pipe and --json call these two columns
+WAITING and DELAYED.
+
+The numbers are a few seconds old, and are available even without a leader. A queue shows "-" if no
+replica of one of its partitions reports.`
 
 // usagePage is the greatest page of ListQueueStats.
 const usagePage = 200
@@ -24,7 +28,7 @@ const usagePage = 200
 func queueUsage(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "usage",
-		Short: "show which queues of all tenants hold the bytes, the largest first",
+		Short: "show how much each queue stores, the largest first",
 		Long:  queueUsageHelp,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			var queues []*tierqv1.QueueStats

@@ -32,12 +32,14 @@ func receiveCommand(a *app) *cobra.Command {
 	var f receiveFlags
 	c := &cobra.Command{
 		Use:   "receive QUEUE [GROUP]",
-		Short: "take messages and print them",
-		Long: "Take up to --max messages of a group and print them: bodies byte for byte, each followed by a line feed, or JSON, one\n" +
-			"object a line. With --ack a message is acked after it was written; without, its lease ends by itself and it comes\n" +
-			"again. With --follow it goes on until it is stopped (Ctrl-C) or --max messages have come.\n\n" +
-			"--ack acks what was written, not what was read: `--max 100 --ack | head -3` shows 3 messages\n" +
-			"and acks up to 100. Say --max 3.",
+		Short: "receive messages and print them",
+		Long: "Receive up to --max messages for a consumer group, and print them. Each body is printed unchanged,\n" +
+			"followed by a line feed. With --json, each message is one JSON object on its own line.\n\n" +
+			"With --ack, a message is acked after it is printed. Without --ack, the message is redelivered when\n" +
+			"its lease (visibility timeout) expires. With --follow, the command continues until you press Ctrl-C\n" +
+			"or --max messages have arrived.\n\n" +
+			"--ack acks every message that the command has written, even if the next program never reads it:\n" +
+			"`--max 100 --ack | head -3` shows 3 messages, but acks up to 100. Use --max 3 instead.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkNames(args[0], f.group); err != nil {
 				return err
@@ -58,25 +60,26 @@ func receiveCommand(a *app) *cobra.Command {
 	fs.StringVar(&f.group, "group", "", "consumer group (default: the queue's default group)")
 	f.in.add(c, allPartitions)
 	fs.StringVar(&f.consumer, "consumer", "", "name of this consumer")
-	fs.IntVar(&f.max, "max", 1, "most messages; with --follow the default is no limit")
-	fs.DurationVar(&f.wait, "wait", 5*time.Second, "how long to wait for a message, at most 20s")
-	fs.DurationVar(&f.lease, "lease", 0, "how long the messages stay hidden from others (default: the group's)")
-	fs.BoolVar(&f.ack, "ack", false, "ack what was printed")
-	fs.BoolVar(&f.follow, "follow", false, "go on until stopped")
-	fs.StringVar(&f.output, "output", "body", "body, or json")
+	fs.IntVar(&f.max, "max", 1, "maximum number of messages; with --follow there is no limit unless you give one")
+	fs.DurationVar(&f.wait, "wait", 5*time.Second, "how long to wait for a message (long polling), at most 20s")
+	fs.DurationVar(&f.lease, "lease", 0,
+		"visibility timeout: how long the messages stay hidden from other consumers (default: the group's lease)")
+	fs.BoolVar(&f.ack, "ack", false, "ack each message after printing it")
+	fs.BoolVar(&f.follow, "follow", false, "keep receiving until stopped")
+	fs.StringVar(&f.output, "output", "body", "output format: body or json")
 	return c
 }
 
 func (f *receiveFlags) check() error {
 	switch {
 	case f.output != "body" && f.output != "json":
-		return usagef("--output %q: it is body or json", f.output)
+		return usagef("--output %q: must be body or json", f.output)
 	case f.wait < 0 || f.wait > 20*time.Second:
-		return usagef("--wait %s: it is 0 to 20s", f.wait)
+		return usagef("--wait %s: must be 0 to 20s", f.wait)
 	case f.lease < 0 || f.lease > 12*time.Hour:
-		return usagef("--lease %s: it is 0 to 12h", f.lease)
+		return usagef("--lease %s: must be 0 to 12h", f.lease)
 	case f.max < 0 || (f.max == 0 && !f.follow):
-		return usagef("--max %d: it is at least 1", f.max)
+		return usagef("--max %d: must be at least 1", f.max)
 	}
 	return nil
 }
@@ -120,7 +123,7 @@ func (r *receiver) run(ctx context.Context) error {
 		case ctx.Err() != nil && r.f.follow && (err == nil || code.Of(err) != nil):
 			return nil // stopped by the user
 		case err != nil && r.f.follow && mayPass(err):
-			r.a.complain(errorLine(code.Of(err)) + " (going on)")
+			r.a.complain(errorLine(code.Of(err)) + " (retrying)")
 			continue
 		case err != nil:
 			return err

@@ -68,11 +68,7 @@ func describe(b *strings.Builder, c *cobra.Command) {
 	}
 	if c.Runnable() || !c.HasParent() {
 		fmt.Fprintf(b, "\n## %s\n\n", c.CommandPath())
-		text := c.Long
-		if text == "" {
-			text = c.Short
-		}
-		fmt.Fprintf(b, "%s\n\n    %s\n", strings.TrimSpace(text), c.UseLine())
+		fmt.Fprintf(b, "%s\n\n    %s\n", strings.TrimSpace(description(c)), c.UseLine())
 		if len(c.Aliases) > 0 {
 			fmt.Fprintf(b, "\nAliases: `%s`\n", strings.Join(c.Aliases, "`, `"))
 		}

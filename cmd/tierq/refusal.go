@@ -42,7 +42,7 @@ func asPartitionNote(c *cobra.Command, tenant string) string {
 	if tenant == "" || c.Flags().Changed("tenant") || placeholder(c, 0) != "queue" || !isNumber(name) {
 		return ""
 	}
-	return fmt.Sprintf(" (%s/%s is read as TENANT/QUEUE: if it is a partition, say only %[1]s)", tenant, name)
+	return fmt.Sprintf(" (%s/%s is read as TENANT/QUEUE: if you meant a partition, write only %[1]s)", tenant, name)
 }
 
 var (

@@ -15,10 +15,13 @@ func replicateCommand(a *app) *cobra.Command {
 	var dryRun, noWait bool
 	c := &cobra.Command{
 		Use:   "replicate",
-		Short: "bring the queues of a single server to two full replicas and a witness, and wait for it",
-		Long: "Give every queue of one replica, of all tenants, two full replicas and a witness; with three full\n" +
-			"hosts, three full replicas. The other hosts must have joined. The queues stay in use. The fleet\n" +
-			"goes on when this command ends: run it again to watch. Exit 4 when --timeout (default 1h) ends first.",
+		Short: "replicate the queues of a single server to the hosts that have joined it",
+		Long: "Turn a single server into a replicated fleet. Every queue with one replica, in every tenant, gets\n" +
+			"two full replicas and a witness. If the fleet has three full hosts, each queue gets three full\n" +
+			"replicas instead. The other hosts must have joined first. The queues stay in use.\n\n" +
+			"The command waits until all queues are replicated. The work continues in the fleet if the command\n" +
+			"ends; run the command again to see the progress. The exit code is 4 if --timeout (default 1h) ends\n" +
+			"first.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				res, err := c.Replicate(ctx, dryRun)
@@ -32,8 +35,8 @@ func replicateCommand(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "only show the queues")
-	c.Flags().BoolVar(&noWait, "no-wait", false, "begin it and return")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the queues that would be replicated, and change nothing")
+	c.Flags().BoolVar(&noWait, "no-wait", false, "start the operation, and do not wait for it to finish")
 	return c
 }
 
@@ -62,7 +65,7 @@ func (a *app) awaitReplication(ctx context.Context, c *client.Client, res *tierq
 			res, err = c.Replicate(ctx, false)
 		}
 		if ctx.Err() != nil {
-			return &checkError{said + ": the fleet goes on; run `tierq replicate` again to watch"}
+			return &checkError{said + ": replication continues in the fleet; run `tierq replicate` again to watch"}
 		}
 		if err != nil {
 			return err

@@ -149,16 +149,16 @@ func testExitCodes(t *testing.T) {
 		{"queue create a --durability maybe", exitUsage, "available or strict"},
 		{"queue create a --nosuch", exitUsage, "unknown flag: --nosuch: see `tierq queue create --help`"},
 		{"group create q g --jitter 101", exitUsage, "--jitter 0 to 100: see `tierq group create --help`"},
-		{"group create q g --backoff-factor NaN", exitUsage, "--backoff-factor is 1 to 100"},
-		{"group create q g --delays 1s,-1s", exitUsage, "none is below 0"},
+		{"group create q g --backoff-factor NaN", exitUsage, "--backoff-factor must be 1 to 100"},
+		{"group create q g --delays 1s,-1s", exitUsage, "a delay cannot be negative"},
 		{"queue list --timeout soon", exitUsage, "--timeout"},
 		{"--addr nonsense queue list", exitUsage, "host:port"},
 		{"send q", exitUsage, "--lines"},
-		{"send q x --lines", exitUsage, "exclude"},
+		{"send q x --lines", exitUsage, "cannot be combined"},
 		{"send q x --header novalue", exitUsage, "name=value"},
-		{"send q x --delay -1s", exitUsage, "below zero"},
+		{"send q x --delay -1s", exitUsage, "cannot be negative"},
 		{"send q x --due tomorrow", exitUsage, "a time with a zone"},
-		{"send q x --due 2030-01-02T15:04:05Z --delay 1s", exitUsage, "exclude each other"},
+		{"send q x --due 2030-01-02T15:04:05Z --delay 1s", exitUsage, "cannot be combined"},
 		{"send q --lines --batch 9000", exitUsage, "1 to 8192"},
 		{"receive q --output xml", exitUsage, "body or json"},
 		{"receive q --wait 30s", exitUsage, "0 to 20s"},
@@ -421,8 +421,8 @@ func testDoctor(t *testing.T) {
 		require.Regexp(t, `(?m)^`+check+` +fail`, out)
 	}
 	require.Regexp(t, `(?m)^consumers +fail .* at most 1 are allowed`, out)
-	require.Regexp(t, `(?m)^consumers +fail .* the consumers hold 8, the group 7`, out)
-	require.Regexp(t, `(?m)^leases +warn .* 7 leased of 1 unfinished`, out)
+	require.Regexp(t, `(?m)^consumers +fail .* the consumers have 8 leases, but the group counts 7`, out)
+	require.Regexp(t, `(?m)^leases +warn .* 7 messages are leased, but only 1 are unfinished`, out)
 	out, _, exit = s.run("doctor", "--admin", "127.0.0.1:1")
 	require.Equal(t, exitOK, exit)
 	require.Regexp(t, `(?m)^stats +warn`, out)

@@ -18,11 +18,12 @@ import (
 )
 
 func scheduleCommand(a *app) *cobra.Command {
-	return parent("schedule", "put, list, pause, run and delete schedules, which publish at set times",
+	return parent("schedule", "manage schedules, which publish a message by a cron expression or at an interval",
 		scheduleCreate(a), schedulePut(a), scheduleList(a), scheduleDescribe(a),
-		scheduleSwitch(a, "pause", "stop a schedule; the times of the pause never fire",
+		scheduleSwitch(a, "pause", "pause a schedule; runs that fall into the pause are skipped",
 			(*client.Client).PauseSchedule),
-		scheduleSwitch(a, "resume", "let a paused schedule count from now", (*client.Client).ResumeSchedule),
+		scheduleSwitch(a, "resume", "resume a paused schedule, starting with its next run from now",
+			(*client.Client).ResumeSchedule),
 		scheduleRun(a), scheduleDelete(a))
 }
 
@@ -112,16 +113,19 @@ func withScheduleFlags(a *app, c *cobra.Command, write scheduleWriter) *cobra.Co
 	}
 	fs := c.Flags()
 	fs.StringVar(&f.spec.Cron, "cron", "",
-		"minute, hour, day of month, month and day of week, or a word such as @daily")
-	fs.DurationVar(&f.every, "every", 0, "in place of --cron: whole seconds, counted from 1970")
+		"cron expression (minute, hour, day of month, month, day of week), or a word such as @daily")
+	fs.DurationVar(&f.every, "every", 0,
+		"run at this interval instead of --cron; whole seconds, aligned to 1970-01-01 UTC")
 	fs.StringVar(&f.spec.Zone, "zone", "UTC", "time zone of --cron, such as Europe/Berlin")
-	fs.StringVar(&f.missed, "missed", "latest", "which times fire after an outage: latest, all or none")
-	fs.BoolVar(&f.spec.SkipIfPending, "skip-if-pending", false, "skip a time while the last message is not finished")
-	fs.StringVar(&f.spec.BodyText, "body", "", "the message's body; at most 8 KiB with the headers")
-	fs.StringArrayVar(&f.headers, "header", nil, "header as name=value; may be repeated")
-	fs.Uint32Var(&f.spec.Priority, "priority", 0, "0 to 9; 9 goes first. A queue with key order refuses a priority")
-	fs.DurationVar(&f.ttl, "ttl", 0, "drop each message unread after so long")
-	fs.BoolVar(&f.spec.Paused, "paused", false, "a new schedule does not fire yet")
+	fs.StringVar(&f.missed, "missed", "latest", "which missed runs to publish after an outage: latest, all or none")
+	fs.BoolVar(&f.spec.SkipIfPending, "skip-if-pending", false,
+		"skip a run if the previous run's message is not finished yet")
+	fs.StringVar(&f.spec.BodyText, "body", "", "message body; at most 8 KiB, including the headers")
+	fs.StringArrayVar(&f.headers, "header", nil, "message header as name=value; may be repeated")
+	fs.Uint32Var(&f.spec.Priority, "priority", 0,
+		"priority from 0 to 9, with 9 delivered first; a queue with key order refuses priorities")
+	fs.DurationVar(&f.ttl, "ttl", 0, "time to live (TTL) of each message")
+	fs.BoolVar(&f.spec.Paused, "paused", false, "create the schedule paused; has no effect on an existing schedule")
 	return c
 }
 
@@ -130,9 +134,9 @@ func (f *scheduleFlags) check() error {
 	missed := slices.Index(definitions.MissedWords, f.missed)
 	switch {
 	case missed < 0:
-		return usagef("--missed %q: it is latest, all or none", f.missed)
+		return usagef("--missed %q: must be latest, all or none", f.missed)
 	case f.every < 0 || f.ttl < 0:
-		return usagef("--every and --ttl cannot be below zero")
+		return usagef("--every and --ttl cannot be negative")
 	}
 	f.spec.Missed, f.spec.Body, f.spec.BodyText = tierqv1.Missed(missed), []byte(f.spec.BodyText), ""
 	f.spec.EveryMs, f.spec.TtlMs = uint64(f.every.Milliseconds()), uint64(f.ttl.Milliseconds())
@@ -156,10 +160,15 @@ func (f *scheduleFlags) check() error {
 func scheduleList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list QUEUE",
-		Short: "show a queue's schedules with their next times",
-		Long: "Show each schedule with its last and next times, in its own zone. STATE is active, paused, refused\n" +
-			"(the leader tries a time again each second), or ahead (a wrong clock has fired a time of the future).\n" +
-			"REFUSAL is the last one that the present leader has met. --json adds the message and the options.",
+		Short: "list a queue's schedules with their next runs",
+		Long: "List a queue's schedules with their last and next runs, each in its own time zone.\n" +
+			"STATE is one of:\n\n" +
+			"    active   the schedule runs normally\n" +
+			"    paused   the schedule is paused\n" +
+			"    refused  the queue has refused a run's message, and the leader retries every second\n" +
+			"    ahead    a wrong clock has triggered a future run, so nothing runs until that time\n\n" +
+			"REFUSAL is the last refusal that the current leader has seen. --json adds each schedule's message\n" +
+			"and options.",
 		Args: queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.ListSchedules(ctx, args[0])
@@ -284,7 +293,7 @@ func scheduleRun(a *app) *cobra.Command {
 func scheduleDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete QUEUE SCHEDULE",
-		Short: "delete a schedule; its stored messages stay",
+		Short: "delete a schedule; the messages that it has published stay",
 		Args:  scheduleArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteSchedule(ctx, args[0], args[1]); err != nil {

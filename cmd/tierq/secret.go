@@ -37,7 +37,7 @@ func (a *app) keepToken(path string, issue func() (string, error)) (shown string
 func (a *app) warnOfOpenOutput() {
 	if f, ok := a.out.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && readableByOthers(info) {
-			a.complain("warning: other users can read the file that the token goes to: use --file")
+			a.complain("warning: other users can read the file that the token is written to: use --file")
 		}
 	}
 }

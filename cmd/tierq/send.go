@@ -36,14 +36,16 @@ type sendFlags struct {
 	in         partitionFlag
 }
 
-const sendHelp = `Publish MESSAGE, or with --file a whole file byte for byte.
-"--file -" is stdin, but a MESSAGE "-" is that text.
+const sendHelp = `Publish MESSAGE, or with --file a whole file unchanged. "--file -" reads stdin, but a MESSAGE of "-"
+is just that text.
 
---lines publishes every line of stdin or --file without its line end, LF or CR LF. An empty line is an empty message.
-A byte order mark is dropped, and UTF-16 that has one becomes UTF-8. With --raw only the LF is removed.
+--lines publishes each line of stdin or --file as one message, without its line ending (LF or CR
+LF). An empty line is an empty message. A byte order mark is dropped, and UTF-16 input with such a
+mark is converted to UTF-8. With --raw, only the LF is removed.
 
-A line counts as acked when a quorum has it on disk. While hosts fail over, the same lines are tried again with the same
-seqs, each for --timeout, so none is stored twice; DUPLICATES counts those that a repeat found stored already.`
+A line counts as ACKED once a quorum has it on disk. During a failover, each line is retried for up
+to --timeout with the same sequence number, so no line is stored twice. DUPLICATES counts the
+retried lines that were stored already.`
 
 func sendCommand(a *app) *cobra.Command {
 	var f sendFlags
@@ -58,15 +60,15 @@ func sendCommand(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case f.lines && len(args) == 2:
-				return usagef("MESSAGE and --lines exclude each other")
+				return usagef("MESSAGE and --lines cannot be combined")
 			case cmd.Flags().Changed("file") && f.file == "":
 				return usagef("--file is empty: name a file, or - for stdin")
 			case f.file != "" && len(args) == 2:
-				return usagef("MESSAGE and --file exclude each other")
+				return usagef("MESSAGE and --file cannot be combined")
 			case f.raw && !f.lines:
 				return usagef("--raw needs --lines: a single message is always sent as it is")
 			case f.atomic && !f.lines:
-				return usagef("--atomic needs --lines: a single message is stored or not")
+				return usagef("--atomic needs --lines: a single message is always atomic")
 			case f.lines && !f.atomic && f.in.given != nil:
 				return usagef("--partition with --lines needs --atomic")
 			case f.lines && !f.atomic && cmd.Flags().Changed("expect-last"):
@@ -77,7 +79,7 @@ func sendCommand(a *app) *cobra.Command {
 				return usagef("no message: give one as argument, or --file FILE, or --file - for all of stdin, " +
 					"or --lines for each line of stdin")
 			case args[1] == "-":
-				a.complain(`the message is the text "-": to send stdin, say --file -`)
+				a.complain("the message is the text \"-\": to send stdin, use --file -")
 			}
 			m.Body = []byte(args[1])
 			return a.sendOne(cmd.Context(), args[0], m, f.conditions(cmd.Flags().Changed))
@@ -86,21 +88,25 @@ func sendCommand(a *app) *cobra.Command {
 	fs := c.Flags()
 	fs.BoolVar(&f.lines, "lines", false, "send every line of stdin or --file as a message")
 	fs.StringVar(&f.file, "file", "", "send this file as one message, or its lines with --lines; - is stdin")
-	fs.BoolVar(&f.raw, "raw", false, "with --lines: keep CR, a byte order mark and UTF-16 as they are")
-	fs.StringVar(&f.key, "key", "", "ordering key")
-	fs.StringArrayVar(&f.headers, "header", nil, "header as name=value; may be repeated")
-	fs.DurationVar(&f.delay, "delay", 0, "hide the message for so long")
+	fs.BoolVar(&f.raw, "raw", false, "with --lines: keep CR, a byte order mark and UTF-16 unchanged")
+	fs.StringVar(&f.key, "key", "", "message key, for key order and partitioning (SQS: message group id)")
+	fs.StringArrayVar(&f.headers, "header", nil, "message header as name=value; may be repeated")
+	fs.DurationVar(&f.delay, "delay", 0, "delay delivery by this duration")
 	fs.StringVar(&f.due, "due", "",
-		"hide the message until this time, such as 2030-01-02T15:04:05Z; a past time is due now")
-	fs.DurationVar(&f.ttl, "ttl", 0, "drop the message unread after so long")
-	fs.IntVar(&f.priority, "priority", 0, "0 to 9; 9 goes first. A queue with key order refuses a priority")
-	fs.StringVar(&f.dedupID, "dedup-id", "", "drop a second message of this id within the queue's dedup window")
-	fs.IntVar(&f.batch, "batch", 1024, "with --lines: most messages in one request, 1 to 8192")
-	fs.BoolVar(&f.unordered, "unordered", false, "with --lines: several requests at once; lines may be stored out of order")
-	fs.BoolVar(&f.atomic, "atomic", false, "with --lines: store all lines, 8,192 at most, or none")
-	f.in.add(c, "by key, else by dedup id, else they take turns")
-	fs.Uint64Var(&f.expectLast, "expect-last", 0, "refuse unless the queue's last address is this one; 0 is an empty queue")
-	fs.BoolVar(&f.progress, "progress", false, "draw progress also when stderr is no terminal")
+		"delay delivery until this time, such as 2030-01-02T15:04:05Z; a past time is due now")
+	fs.DurationVar(&f.ttl, "ttl", 0, "time to live (TTL): the message expires after this duration")
+	fs.IntVar(&f.priority, "priority", 0,
+		"priority from 0 to 9, with 9 delivered first; a queue with key order refuses priorities")
+	fs.StringVar(&f.dedupID, "dedup-id", "",
+		"deduplication id: a second message with this id is dropped within the queue's dedup window")
+	fs.IntVar(&f.batch, "batch", 1024, "with --lines: maximum number of messages per request, 1 to 8192")
+	fs.BoolVar(&f.unordered, "unordered", false,
+		"with --lines: send several requests at once; lines may be stored out of order")
+	fs.BoolVar(&f.atomic, "atomic", false, "with --lines: store all lines or none; at most 8,192 lines")
+	f.in.add(c, "chosen by key, otherwise by dedup id, otherwise round robin")
+	fs.Uint64Var(&f.expectLast, "expect-last", 0,
+		"publish only if this is the queue's last address (offset); 0 expects an empty queue")
+	fs.BoolVar(&f.progress, "progress", false, "show progress even if stderr is not a terminal")
 	return c
 }
 
@@ -108,10 +114,10 @@ func sendCommand(a *app) *cobra.Command {
 func (f *sendFlags) message() (client.Message, error) {
 	m := client.Message{Delay: f.delay, TTL: f.ttl, Priority: uint8(f.priority)}
 	if f.priority < 0 || f.priority > client.MaxPriority {
-		return m, usagef("--priority %d: it is 0 to %d", f.priority, client.MaxPriority)
+		return m, usagef("--priority %d: must be 0 to %d", f.priority, client.MaxPriority)
 	}
 	if f.delay < 0 || f.ttl < 0 {
-		return m, usagef("--delay and --ttl cannot be below zero")
+		return m, usagef("--delay and --ttl cannot be negative")
 	}
 	if f.due != "" {
 		var err error
@@ -119,11 +125,11 @@ func (f *sendFlags) message() (client.Message, error) {
 			return m, usagef("--due %q: it is a time with a zone, such as 2030-01-02T16:04:05+01:00", f.due)
 		}
 		if f.delay != 0 {
-			return m, usagef("--delay and --due exclude each other")
+			return m, usagef("--delay and --due cannot be combined")
 		}
 	}
 	if f.batch < 1 || f.batch > 8192 {
-		return m, usagef("--batch %d: it is 1 to 8192", f.batch)
+		return m, usagef("--batch %d: must be 1 to 8192", f.batch)
 	}
 	if f.lines && f.dedupID != "" {
 		return m, usagef("--dedup-id with --lines would drop every line but the first")
@@ -143,7 +149,7 @@ func parseHeaders(flags []string) (headers []client.Header, _ error) {
 	for _, h := range flags {
 		name, value, ok := strings.Cut(h, "=")
 		if !ok || name == "" {
-			return nil, usagef("--header %q: it is name=value", h)
+			return nil, usagef("--header %q: must be name=value", h)
 		}
 		headers = append(headers, client.Header{Name: name, Value: []byte(value)})
 	}
@@ -291,7 +297,8 @@ func (s *lineSender) publish(ctx context.Context, futures chan<- sentLine) error
 		futures <- sentLine{s.c.PublishAsync(ctx, s.queue, m), len(body)}
 	}
 	if ctx.Err() != nil {
-		return errors.New("stopped before the input's end: the lines counted as ACKED are stored, the rest was not sent")
+		return errors.New("stopped before the end of the input: the lines counted as ACKED are stored, and the rest " +
+			"was not sent")
 	}
 	return nil
 }

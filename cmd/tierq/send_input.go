@@ -52,8 +52,9 @@ func (in *sendInput) body() ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %w", in.name, err)
 	}
 	if len(body) > client.MaxBodyBytes {
-		return nil, code.New(code.TooLarge, "%s has more than %s, the most that any queue takes: send a "+
-			"reference to it, or its lines with --lines", in.name, notation.FormatSize(client.MaxBodyBytes))
+		return nil, code.New(code.TooLarge,
+			"%s has more than %s, the maximum size of a message: send a reference to it, or its lines with --lines",
+			in.name, notation.FormatSize(client.MaxBodyBytes))
 	}
 	return body, nil
 }

@@ -17,12 +17,12 @@ import (
 )
 
 func serveCommand(a *app) *cobra.Command {
-	const short = "run one full host of a fleet, or a single server, until stopped"
+	const short = "run a full host (broker) of a fleet, or a single server"
 	return withSingle(hostCommand("serve", short, node.RoleFull))
 }
 
 func witnessCommand(a *app) *cobra.Command {
-	return hostCommand("witness", "run one witness host of a fleet, which votes and stores no message, until stopped", node.RoleWitness)
+	return hostCommand("witness", "run a witness host, which votes but stores no messages", node.RoleWitness)
 }
 
 // hostCommand runs the host that a file describes. The command names the role so that nobody starts a host as what it is
@@ -34,7 +34,7 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 		Short: short,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" {
-				return usagef("say --config: the YAML file of this host")
+				return usagef("give --config: the YAML file of this host")
 			}
 			cfg, err := node.LoadConfig(path)
 			if err != nil {
@@ -47,7 +47,7 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 			return runHost(cmd.Context(), cfg)
 		},
 	}
-	c.Flags().StringVar(&path, "config", "", "YAML file of this host")
+	c.Flags().StringVar(&path, "config", "", "configuration file (YAML) of this host")
 	return c
 }
 

@@ -11,12 +11,14 @@ func withSingle(c *cobra.Command) *cobra.Command {
 	var single bool
 	var o node.SingleOptions
 	fs := c.Flags()
-	fs.BoolVar(&single, "single", false, "run alone and without a file: each message is fsynced, on one disk")
+	fs.BoolVar(&single, "single", false,
+		"run a single server without a configuration file; each message is fsynced, but not replicated")
 	fs.StringVar(&o.Data, "data", "", "with --single: the directory for all data")
-	fs.StringVar(&o.API, "api", defaultAddr, "with --single: the address that clients call")
-	fs.StringVar(&o.Admin, "admin", "127.0.0.1:7191", "with --single: the address of metrics and health checks, or off")
+	fs.StringVar(&o.API, "api", defaultAddr, "with --single: the API address for clients")
+	fs.StringVar(&o.Admin, "admin", "127.0.0.1:7191",
+		"with --single: the address for metrics and health checks, or off")
 	fs.BoolVar(&o.Insecure, "insecure", false,
-		"with --single: allow --api and --admin beyond loopback, without TLS or tokens")
+		"with --single: allow --api and --admin to listen beyond loopback, without TLS or tokens")
 	c.Use = "serve (--config FILE | --single --data DIR)"
 	fromFile := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -30,7 +32,7 @@ func withSingle(c *cobra.Command) *cobra.Command {
 		case fs.Changed("config"):
 			return usagef("--single takes no --config: write `single: true` into the file, and leave --single out")
 		case o.Data == "":
-			return usagef("say --data: the directory in which the server keeps its messages")
+			return usagef("give --data: the directory in which the server stores its messages")
 		}
 		cfg, err := o.Config()
 		if err != nil {
@@ -49,7 +51,7 @@ func checkFileOnly(cmd *cobra.Command) error {
 		}
 	}
 	if !cmd.Flags().Changed("config") {
-		return usagef("say --config: the YAML file of this host; or --single --data DIR for one server without a file")
+		return usagef("give --config: the YAML file of this host; or --single --data DIR for one server without a file")
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func testServeSingleRefusesWrongFlags(t *testing.T) {
 	s, dir := newShell(t, 1), filepath.Join(t.TempDir(), "data")
 	for flags, want := range map[string]string{
 		"":                                        "--single --data DIR",
-		"--single":                                "say --data",
+		"--single":                                "give --data",
 		"--data DIR":                              "add --single",
 		"--config host.yaml --api localhost:1":    "set it in the file",
 		"--single --data DIR --config host.yaml":  "`single: true`",

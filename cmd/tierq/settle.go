@@ -12,7 +12,7 @@ import (
 )
 
 func settleCommand(a *app) *cobra.Command {
-	return parent("settle", "ack, nack, release, reject or extend what was received, by receipt",
+	return parent("settle", "ack, nack, release, reject or extend received messages, by receipt",
 		settleAck(a), settleNack(a), settleRelease(a), settleReject(a), settleExtend(a))
 }
 
@@ -59,24 +59,26 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 func noCheck() error { return nil }
 
 func settleAck(a *app) *cobra.Command {
-	return settleOne(a, "ack", "finish messages", noCheck, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
-		return c.Ack(ctx, queue, group, receipts...)
-	})
+	return settleOne(a, "ack", "acknowledge messages as processed (SQS: delete them)", noCheck,
+		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
+			return c.Ack(ctx, queue, group, receipts...)
+		})
 }
 
 func settleNack(a *app) *cobra.Command {
 	var delay time.Duration
 	var reason string
-	c := settleOne(a, "nack", "give messages back as failed", func() error {
+	c := settleOne(a, "nack", "report a failed attempt, so that the messages are retried", func() error {
 		if delay < -1 || delay > 365*24*time.Hour {
-			return usagef("--delay is 0 up to the queue's --max-delay, which is at most 365d")
+			return usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
 		}
 		return checkReason(reason)
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
 		return c.Nack(ctx, queue, group, delay, reason, receipts...)
 	})
-	c.Flags().DurationVar(&delay, "delay", -1, "when they come again (default: the group's backoff)")
-	c.Flags().StringVar(&reason, "reason", "", "why, for whoever looks at the retry or dead letter")
+	c.Flags().DurationVar(&delay, "delay", -1,
+		"delay before the messages are redelivered (default: the group's backoff)")
+	c.Flags().StringVar(&reason, "reason", "", "failure reason, shown with the retrying message or dead letter")
 	return c
 }
 
@@ -90,13 +92,13 @@ func checkReason(reason string) error {
 func settleRelease(a *app) *cobra.Command {
 	var delay time.Duration
 	var hold string
-	c := settleOne(a, "release", "give messages back without counting a failure", func() error {
+	c := settleOne(a, "release", "return messages for redelivery, without counting a failed attempt", func() error {
 		switch scope := client.Scope(hold); {
 		case delay < 0 || delay > 365*24*time.Hour:
-			return usagef("--delay is 0 up to the queue's --max-delay, which is at most 365d")
+			return usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
 		case scope == client.ScopeMessage:
 		case scope != client.ScopeKey && scope != client.ScopeGroup:
-			return usagef("--hold %q: it is key or group", hold)
+			return usagef("--hold %q: must be key or group", hold)
 		case delay == 0 || delay > client.MaxHold:
 			return usagef("--hold lasts as long as --delay: give a delay above 0, at most 12h")
 		}
@@ -105,31 +107,33 @@ func settleRelease(a *app) *cobra.Command {
 		o := client.ReleaseOptions{Delay: delay, Hold: client.Scope(hold)}
 		return c.ReleaseWith(ctx, queue, group, o, receipts...)
 	})
-	c.Flags().DurationVar(&delay, "delay", 0, "when they come again (default: at once)")
-	c.Flags().StringVar(&hold, "hold", "", "key or group: what else waits during --delay")
+	c.Flags().DurationVar(&delay, "delay", 0, "delay before the messages are redelivered (default: no delay)")
+	c.Flags().StringVar(&hold, "hold", "",
+		"also put the message's key, or the whole group, on hold during --delay: key or group")
 	return c
 }
 
 func settleReject(a *app) *cobra.Command {
 	var reason string
-	c := settleOne(a, "reject", "make dead letters of messages now", func() error { return checkReason(reason) },
+	c := settleOne(a, "reject", "move messages to the dead letters now, without further attempts",
+		func() error { return checkReason(reason) },
 		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
 			return c.Reject(ctx, queue, group, reason, receipts...)
 		})
-	c.Flags().StringVar(&reason, "reason", "", "why, for whoever looks at the dead letter")
+	c.Flags().StringVar(&reason, "reason", "", "failure reason, shown with the dead letter")
 	return c
 }
 
 func settleExtend(a *app) *cobra.Command {
 	var lease time.Duration
-	c := settleOne(a, "extend", "let leases end so long from now", func() error {
+	c := settleOne(a, "extend", "extend the leases of messages (SQS: change the visibility timeout)", func() error {
 		if lease <= 0 || lease > 12*time.Hour {
-			return usagef("say --lease: above 0, at most 12h")
+			return usagef("give --lease: above 0, at most 12h")
 		}
 		return nil
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
 		return c.Extend(ctx, queue, group, lease, receipts...)
 	})
-	c.Flags().DurationVar(&lease, "lease", 0, "how long from now they end")
+	c.Flags().DurationVar(&lease, "lease", 0, "new length of the leases, counted from now")
 	return c
 }

@@ -17,7 +17,7 @@ import (
 
 func shardCommand(a *app) *cobra.Command {
 	return parent("shard",
-		"look at the replicas of a queue's partition, make one anew, and recover from what is left of them",
+		"check, rebuild and recover the replicas of a partition (one shard, or Raft group)",
 		shardCheck(a), shardDiff(a), shardDigest(a), shardVerify(a), shardRebuild(a), shardRelease(a), shardRecover(a),
 		shardWatch(a))
 }
@@ -27,10 +27,12 @@ func shardDigest(a *app) *cobra.Command {
 	var wait bool
 	c := &cobra.Command{
 		Use:   "digest QUEUE[/PARTITION]",
-		Short: "compare the state of the full replicas; exit 4 when they differ at equal index",
-		Long: "Show each full replica's digest at its own applied index, its standing, and its outcome at the last\n" +
-			"checkpoint. Exit 4 if digests differ at one index, or a replica is quarantined, disputed or flawed.\n" +
-			"The replicas of a busy queue answer at different indexes: use tierq shard check.",
+		Short: "show and compare the digests (state hashes) of the full replicas",
+		Long: "Show each full replica's digest, a hash of its state at its own applied log index. STANDING says\n" +
+			"whether the replica is trusted, and OUTCOME is its result in the last anti-entropy check. The exit\n" +
+			"code is 4 if digests differ at the same index, or if a replica is quarantined, disputed or flawed.\n\n" +
+			"The replicas of a busy queue answer at different indexes, so their digests cannot be compared. Use\n" +
+			"`tierq shard check` for such a queue.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			targets, err := a.targets(cmd.Context(), args[0], in)
 			if err != nil {
@@ -44,8 +46,9 @@ func shardDigest(a *app) *cobra.Command {
 			})
 		},
 	}
-	in.add(c, "all, one after the other")
-	c.Flags().BoolVar(&wait, "wait", false, "ask again until all replicas answer at one index, within --timeout")
+	in.add(c, "all partitions in turn")
+	c.Flags().BoolVar(&wait, "wait", false,
+		"retry until all replicas answer at the same index, or until --timeout ends")
 	return c
 }
 

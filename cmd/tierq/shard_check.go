@@ -17,11 +17,12 @@ func shardCheck(a *app) *cobra.Command {
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "check QUEUE[/PARTITION]",
-		Short: "compare the full replicas at a checkpoint now, also on a busy queue; exit 4 unless all are equal",
-		Long: "Run a round of anti-entropy now: each full replica reads its state at the same log index, and checks\n" +
-			"its disk. The verdict takes effect, so a wrong replica is quarantined. Progress goes to stderr.\n" +
-			"The command takes an operator, and has no time limit but --timeout.\n\n" +
-			"Exit 0 if all replicas are equal, else 4. The verdict not_compared is no alarm: a replica was left out.",
+		Short: "run an anti-entropy check now, which compares the full replicas even under load",
+		Long: "Run an anti-entropy check now. Each full replica reads its state at the same log index, and checks\n" +
+			"its disk. A replica that is found wrong is quarantined. Progress goes to stderr. The command\n" +
+			"requires an operator's token, and has no time limit unless you give --timeout.\n\n" +
+			"The exit code is 0 if all replicas are equal, and 4 otherwise. The verdict not_compared does not\n" +
+			"mean damage: it means that a replica could not take part.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			targets, err := a.targets(cmd.Context(), args[0], in)
 			if err != nil {
@@ -32,7 +33,7 @@ func shardCheck(a *app) *cobra.Command {
 			})
 		},
 	}
-	in.add(c, "all, one after the other")
+	in.add(c, "all partitions in turn")
 	return c
 }
 
@@ -48,8 +49,8 @@ func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) 
 			continue
 		}
 		if err != nil && ctx.Err() != nil {
-			findings = append(findings, fmt.Sprintf("%s: the wait has ended without a verdict, and a begun round "+
-				"goes on: see %s later", t, t.command("digest")))
+			findings = append(findings, fmt.Sprintf("%s: the wait has ended without a verdict, but a started round "+
+				"continues: see %s later", t, t.command("digest")))
 			break
 		}
 		if failed = err; err != nil {

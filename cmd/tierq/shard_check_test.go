@@ -198,8 +198,8 @@ func testShardCommandsRefuseBadUse(t *testing.T) {
 		"shard diff /0":                  "queue name",
 		"shard digest q/0 --partition 1": "leave out --partition",
 		"shard diff q --limit 1001":      "use 1 to 1000",
-		"shard release q/0":              "say --host",
-		"shard release q --host 1":       "say which one, as q/0",
+		"shard release q/0":              "give --host",
+		"shard release q --host 1":       "name one, such as q/0",
 		"shard release q/0 --host 9":     "has no full replica",
 	} {
 		_, errs := s.exits(exitUsage, line)

@@ -18,10 +18,11 @@ func shardDiff(a *app) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
 		Use:   "diff QUEUE[/PARTITION]",
-		Short: "show the keys in which the replicas last differed, with each side's value",
-		Long: "Show the evidence of the newest round that found a difference. The command compares nothing itself,\n" +
-			"and exits with 0. Evidence outlives a rebuild: LAST_VERDICT is the verdict of the newest round of all.\n" +
-			"VALUE is decoded and shortened, and can show a message's body. HASH covers the whole value.",
+		Short: "show the storage keys in which the replicas last differed, with each replica's value",
+		Long: "Show the storage keys in which the replicas differed, from the newest anti-entropy check that found\n" +
+			"a difference. The command runs no new check, and exits with 0 even if it shows differences. The\n" +
+			"record stays after a rebuild, so see LAST_VERDICT for the result of the most recent check.\n\n" +
+			"VALUE is decoded and shortened, and may show a message's body. HASH covers the whole value.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 || limit > maxDiffKeys {
 				return usagef("--limit %d: use 1 to %d", limit, maxDiffKeys)
@@ -40,7 +41,7 @@ func shardDiff(a *app) *cobra.Command {
 		},
 	}
 	in.add(c, allPartitions)
-	c.Flags().Uint32Var(&limit, "limit", 100, "the most keys of a partition to show, up to 1000")
+	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of keys per partition, up to 1000")
 	return c
 }
 
@@ -74,7 +75,7 @@ func (a *app) readDiffs(ctx context.Context, c *client.Client, targets []target,
 			continue
 		}
 		if res.Omitted > 0 && len(res.Differences) == int(limit) && limit < maxPage {
-			fmt.Fprintf(a.err, "%s: the list is cut after key %d: --limit %d shows more\n", t, limit, maxPage)
+			fmt.Fprintf(a.err, "%s: the list is truncated after key %d: --limit %d shows more\n", t, limit, maxPage)
 		}
 		diffs = append(diffs, partitionDiff{res, t, st.GetLast().GetVerdict()})
 	}

@@ -23,16 +23,19 @@ func shardRebuild(a *app) *cobra.Command {
 	var noWait, ofCatalog bool
 	c := &cobra.Command{
 		Use:   "rebuild [QUEUE[/PARTITION]] --host HOST",
-		Short: "make the replica of one host anew, from the others, on the same host, and wait for it",
-		Long: "Make a replica that is wrong anew on its own host: it leaves its shard, its data are removed, and a new one is filled from the others. It is\n" +
-			"refused with REPLICA_NEEDED if the others could not go on meanwhile. Until it has ended the queue has one copy less. A lost replica is\n" +
-			"rebuilt without this. It goes on in the fleet when this command ends. Exit 4 when --timeout ends before it has.",
+		Short: "rebuild one host's replica from the other replicas",
+		Long: "Rebuild a damaged replica on the same host, and wait until it is complete. The replica leaves its\n" +
+			"shard, its data is deleted, and a new replica copies the state from the others. The queue has one\n" +
+			"copy less in the meantime. The command is refused with REPLICA_NEEDED if the other replicas could\n" +
+			"not keep the shard available. The fleet rebuilds a lost replica without this command.\n\n" +
+			"The rebuild continues in the fleet if the command ends. The exit code is 4 if --timeout (default 1h)\n" +
+			"ends first.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case host == 0:
-				return usagef("say --host: the host whose replica is wrong, as `tierq doctor` shows")
+				return usagef("give --host: the host whose replica is damaged, as `tierq doctor` shows")
 			case ofCatalog == (len(args) == 1):
-				return usagef("name a queue, or say --catalog")
+				return usagef("give either a queue or --catalog")
 			}
 			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				shard := uint64(catalogShard)
@@ -50,9 +53,10 @@ func shardRebuild(a *app) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.Uint64Var(&host, "host", 0, "the host whose replica is made anew")
-	f.BoolVar(&noWait, "no-wait", false, "begin it and return")
-	f.BoolVar(&ofCatalog, "catalog", false, "the replica of the catalog, in place of a queue's")
+	f.Uint64Var(&host, "host", 0, "id of the host whose replica to rebuild")
+	f.BoolVar(&noWait, "no-wait", false, "start the operation, and do not wait for it to finish")
+	f.BoolVar(&ofCatalog, "catalog", false,
+		"rebuild the replica of the catalog (the fleet's metadata) instead of a queue's")
 	return c
 }
 
@@ -67,12 +71,12 @@ func findShard(ctx context.Context, c *client.Client, text string) (uint64, erro
 		return 0, err
 	}
 	if !named && len(q.Partitions) > 1 {
-		return 0, usagef("queue %s has %d partitions: say which one, as %s/0", name, len(q.Partitions), name)
+		return 0, usagef("queue %s has %d partitions: name one, such as %s/0", name, len(q.Partitions), name)
 	}
 	partition := uint64(0)
 	if named {
 		if partition, err = strconv.ParseUint(number, 10, 32); err != nil {
-			return 0, usagef("partition %q: it is a number from 0", number)
+			return 0, usagef("partition %q: must be a number from 0", number)
 		}
 	}
 	for _, p := range q.Partitions {
@@ -109,7 +113,8 @@ func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host ui
 		}
 		select {
 		case <-ctx.Done():
-			return &checkError{fmt.Sprintf("%s: it goes on; `tierq host list --moves` shows how far it is", said)}
+			return &checkError{fmt.Sprintf("%s: it continues in the fleet; `tierq host list --moves` shows the "+
+				"progress", said)}
 		case <-time.After(drainPause):
 		}
 	}

@@ -19,12 +19,15 @@ func shardRecover(a *app) *cobra.Command {
 	var accept uint64
 	c := &cobra.Command{
 		Use:   "recover DATA_DIR BACKUP_DIR",
-		Short: "forced recovery: take what a stopped host has of its queues, when the newest copies are gone for good",
-		Long: "Take the queues of a stopped full host, with all that its Raft log has, into a backup, from which `tierq snapshot restore`\n" +
-			"makes new shards. It says what may be lost and asks for the number that it names, or takes it by --accept. It changes\n" +
-			"nothing in the data directory. --other names data directories, or copies of their wal directories, of other stopped hosts, as of the\n" +
-			"witness: their logs tell how far the shards had got. A partition that this host lacks is taken\n" +
-			"from the data directory of another full host, or else recovered empty.",
+		Short: "last resort: turn a stopped host's data into a backup, if the other copies are lost",
+		Long: "Write the queues of a stopped full host to a backup, including everything in its Raft log. Use this\n" +
+			"last resort if the newer copies are lost permanently. `tierq snapshot restore` then creates new\n" +
+			"queues from the backup. The command changes nothing in the data directory.\n\n" +
+			"The command first shows what may be lost, together with a confirmation number. Type that number, or\n" +
+			"pass it as --accept.\n\n" +
+			"--other names the data directory of another stopped host, such as the witness, or a copy of its wal\n" +
+			"directory. That host's log shows how many entries may be missing. If this host lacks a partition,\n" +
+			"the partition is taken from another full host's data directory, or else recovered empty.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := openPlan(args[0], others, tenant, queues)
 			if err != nil {
@@ -41,7 +44,7 @@ func shardRecover(a *app) *cobra.Command {
 			if m == nil {
 				return ifCancelled(err, "%s has no backup yet: repeat the command", args[1])
 			}
-			fmt.Fprintf(a.err, "%d queues are in %s: restore them into a new fleet by %s, or each into this fleet "+
+			fmt.Fprintf(a.err, "%d queues are in %s: restore them into a new fleet with %s, or each into this fleet "+
 				"with --queue and --replace\n", len(m.Queues), args[1],
 				advice.Command("tierq snapshot restore %s", args[1]))
 			return err
@@ -50,8 +53,9 @@ func shardRecover(a *app) *cobra.Command {
 	f := c.Flags()
 	f.StringArrayVar(&others, "other", nil, "data directory, or copy of the wal directory, of another stopped host; may be repeated")
 	f.StringArrayVar(&queues, "queue", nil, "only this queue; may be repeated (default: all)")
-	f.StringVar(&tenant, "tenant", "", "the tenant whose queues to take (default: all; with --queue the default tenant)")
-	f.Uint64Var(&accept, "accept", 0, "the number that confirms what may be lost, for scripts")
+	f.StringVar(&tenant, "tenant", "",
+		"recover only this tenant's queues (default: all tenants; with --queue, the default tenant)")
+	f.Uint64Var(&accept, "accept", 0, "confirmation number that accepts the possible loss, for scripts")
 	return c
 }
 
@@ -83,10 +87,12 @@ func (a *app) printPlan(p *backup.Plan) error {
 // confirm takes the number that the plan names: by the flag, or from the terminal.
 func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given bool) error {
 	n := p.Number()
-	fmt.Fprintf(a.err, "All up to LAST_INDEX is kept. What was written behind it, up to MAY_BE_LOST log entries with their messages and acks, is lost, and\n"+
-		"acked messages may come again. Receipts and producers of before are refused. The other copies must never be started again.\n")
+	fmt.Fprintf(a.err, "Everything up to LAST_INDEX is kept. Up to MAY_BE_LOST later log entries are lost, with "+
+		"their messages and acks,\nso acked messages may be redelivered. Existing receipts and producers become "+
+		"invalid.\nThe other copies must never be started again.\n")
 	if names := p.LeftOut(); len(names) > 0 {
-		fmt.Fprintf(a.err, "This host has no partition of %s: that is left out.\n", strings.Join(names, ", "))
+		fmt.Fprintf(a.err,
+			"This host has no partition of %s, so the backup leaves that out.\n", strings.Join(names, ", "))
 	}
 	for i := range p.Shards {
 		if s := &p.Shards[i]; s.Warning() != "" {
@@ -94,7 +100,7 @@ func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given 
 		}
 	}
 	if !given && isTerminal(a.out) {
-		fmt.Fprintf(a.err, "Type %d to go on: ", n)
+		fmt.Fprintf(a.err, "Type %d to continue: ", n)
 		line, _ := bufio.NewReader(&stoppable{ctx: ctx, r: a.in}).ReadString('\n')
 		if v, err := strconv.ParseUint(strings.TrimSpace(line), 10, 64); err == nil {
 			accept, given = v, true
@@ -102,9 +108,10 @@ func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given 
 	}
 	switch {
 	case !given:
-		return &checkError{fmt.Sprintf("nothing was done: to go on, give --accept %d", n)}
+		return &checkError{fmt.Sprintf("nothing was done: to continue, give --accept %d", n)}
 	case accept != n:
-		return &checkError{fmt.Sprintf("nothing was done: the number is %d, not %d: the host's state is another one than you have seen, so look again", n, accept)}
+		return &checkError{fmt.Sprintf("nothing was done: the number is %d, not %d: the host's state may have "+
+			"changed, so review the table again", n, accept)}
 	}
 	return nil
 }

@@ -16,21 +16,22 @@ func shardRelease(a *app) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "release QUEUE[/PARTITION] --host HOST",
-		Short: "end a replica's quarantine without a repair, if no sound replica is left",
-		Long: "Let a quarantined replica serve again as it is. The replica may deliver wrong data, and copy them\n" +
-			"to other replicas. If a sound replica exists, use tierq shard rebuild instead. The command takes an\n" +
-			"operator. Without --yes it shows the replica, changes nothing, and exits with 4.\n" +
-			"The command also lets a replica serve that has caught up and waits for its proof.",
+		Short: "end a replica's quarantine without repairing it, if no healthy replica is left",
+		Long: "Let a quarantined replica serve again without repairing it. The replica may deliver wrong data, and\n" +
+			"copy that data to other replicas. If a healthy replica exists, use `tierq shard rebuild` instead.\n" +
+			"The command also releases a replica that has caught up, but has not been verified yet.\n\n" +
+			"The command requires an operator's token. Without --yes, it only shows the replica, and exits with\n" +
+			"4.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if host == 0 {
-				return usagef("say --host: the host of the quarantined replica, as `tierq doctor` shows")
+				return usagef("give --host: the host of the quarantined replica, as `tierq doctor` shows")
 			}
 			targets, err := a.targets(cmd.Context(), args[0], partitionFlag{})
 			if err != nil {
 				return err
 			}
 			if len(targets) != 1 {
-				return usagef("queue %s has %d partitions: say which one, as %[1]s/0", args[0], len(targets))
+				return usagef("queue %s has %d partitions: name one, such as %[1]s/0", args[0], len(targets))
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return a.releaseReplica(ctx, c, targets[0], host, yes)
@@ -38,7 +39,7 @@ func shardRelease(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().Uint64Var(&host, "host", 0, "the host of the quarantined replica")
-	c.Flags().BoolVar(&yes, "yes", false, "do it, after a look without")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the release; without this flag the command only shows the replica")
 	return c
 }
 
@@ -80,7 +81,7 @@ func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, ho
 }
 
 func (t target) releaseWarning(st *tierqv1.CheckStatusResponse, host uint64) string {
-	text := "a released replica may deliver wrong data, and copy them to other replicas. Accept that with --yes"
+	text := "a released replica may deliver wrong data, and copy that data to other replicas. Accept that with --yes"
 	for _, r := range st.Replicas {
 		if r.Standing != standingQuarantined {
 			return fmt.Sprintf("%s. The replica on host %d is not quarantined, so prefer %s while host %[2]d runs",

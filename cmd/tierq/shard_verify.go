@@ -17,9 +17,11 @@ import (
 func shardVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify QUEUE",
-		Short: "read every full replica whole and check each record by itself; exit 4 when one is damaged or not read",
-		Long: "Read every full replica of a queue whole, while it goes on, and check each record by itself. When tierq shard digest says that two\n" +
-			"replicas differ, this says which of them has a record with a wrong checksum. It moves all of the queue's bytes over the network.",
+		Short: "verify the checksum of every record on every full replica",
+		Long: "Read all data of every full replica of a queue, and verify each record's checksum. The queue stays\n" +
+			"in use. If `tierq shard digest` reports that two replicas differ, this command shows which one has a\n" +
+			"damaged record. It transfers the whole queue over the network. The exit code is 4 if a replica is\n" +
+			"damaged or could not be read.",
 		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -68,7 +70,7 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 				return e.Partition == int(p.Number) && hosts[path.Base(e.API)] == r.Host
 			}
 			if r.Role == "full" && !slices.ContainsFunc(found, read) {
-				t.add(p.Number, r.Host, resultFail, 0, 0, 0, "the host serves no read: run `tierq doctor`")
+				t.add(p.Number, r.Host, resultFail, 0, 0, 0, "the host does not answer reads: run `tierq doctor`")
 			}
 		}
 	}

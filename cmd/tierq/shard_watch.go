@@ -32,14 +32,16 @@ func shardWatch(a *app) *cobra.Command {
 	w := &catchUpWatch{app: a}
 	c := &cobra.Command{
 		Use:   "watch [QUEUE[/PARTITION]]",
-		Short: "follow the replicas that catch up or heal: phase, progress, rate and sources",
-		Long: "Follow the replicas that fetch their state from the other replicas. The command prints a table when\n" +
-			"something has changed, at most once a second, and ends when no replica has fetched for 3 s. A replica\n" +
-			"that catches up from the log, or takes a small state through Raft, is not listed.\n" +
-			"The command takes an operator. Exit 4 if --timeout or a signal ends it while a replica is listed.",
+		Short: "watch replicas catch up or heal: phase, progress, rate and sources",
+		Long: "Watch the replicas that are fetching their state from other replicas (swarm catch-up). The command\n" +
+			"prints a table after each change, at most once a second. It ends when no replica has fetched\n" +
+			"anything for 3 s. A replica is not listed if it catches up from the Raft log, or gets a small state\n" +
+			"through Raft.\n\n" +
+			"The command requires an operator's token. The exit code is 4 if --timeout or a signal ends the\n" +
+			"command while a replica is listed.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if w.once && w.follow {
-				return usagef("say --once or --follow, not both")
+				return usagef("give --once or --follow, not both")
 			}
 			if w.request.OwnTenant = a.auth.tenant != ""; len(args) == 1 {
 				if err := w.narrow(cmd.Context(), args[0]); err != nil {
@@ -49,8 +51,8 @@ func shardWatch(a *app) *cobra.Command {
 			return a.withPatience(cmd.Context(), w.run)
 		},
 	}
-	c.Flags().BoolVar(&w.once, "once", false, "print the present state, and end")
-	c.Flags().BoolVar(&w.follow, "follow", false, "go on when no replica catches up")
+	c.Flags().BoolVar(&w.once, "once", false, "print the current state, and exit")
+	c.Flags().BoolVar(&w.follow, "follow", false, "keep watching even if no replica is catching up")
 	return c
 }
 
@@ -96,7 +98,7 @@ func (w *catchUpWatch) run(ctx context.Context, c *client.Client) error {
 		}
 	}
 	if len(last.GetCatchUps()) > 0 {
-		return &checkError{"the watch has ended, and the catch-up goes on: repeat the command to watch"}
+		return &checkError{"the watch has ended, but the catch-up continues: repeat the command to watch"}
 	}
 	return nil
 }

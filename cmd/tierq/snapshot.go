@@ -15,7 +15,7 @@ import (
 )
 
 func snapshotCommand(a *app) *cobra.Command {
-	return parent("snapshot", "back queues up to a directory, and restore them",
+	return parent("snapshot", "back up queues to a directory, and restore them",
 		snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a), snapshotRestore(a))
 }
 
@@ -59,12 +59,14 @@ func snapshotSave(a *app) *cobra.Command {
 	var base string
 	c := &cobra.Command{
 		Use:   "save [QUEUE...] DIR",
-		Short: "save queues whole to a new directory, while they go on",
-		Long: "Save queues, with messages, groups, attempts, dead letters and delayed messages, to a new directory. Each partition is saved\n" +
-			"at one index, streamed from one of its replicas. The directory is a backup once it has a " +
-			backup.ManifestFile + ".\n\n" +
-			"With --base, only new records are written, and the rest is shared with the base by hard links.\n" +
-			"The new directory is complete by itself, so the base can be deleted.",
+		Short: "back up queues to a new directory, while they stay in use",
+		Long: "Back up queues to a new directory, while they stay in use. Name the queues, or give --all. The\n" +
+			"backup contains their messages, groups, attempt counts, dead letters and delayed messages. Each\n" +
+			"partition is copied from one replica, as of one point in its log. The backup is complete once the\n" +
+			"directory contains " +
+			backup.ManifestFile + ".\n\nWith --base, the backup is incremental: only new records are written, and " +
+			"the rest is hard-linked\nfrom the base. The new directory is a complete backup, so you can delete " +
+			"the base.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, queues := args[len(args)-1], args[:len(args)-1]
 			if all == (len(queues) > 0) {
@@ -81,8 +83,10 @@ func snapshotSave(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "every tenant with its quotas and queues; with --tenant that tenant only")
-	c.Flags().StringVar(&base, "base", "", "an earlier backup in `DIR`, on the same file system: write only what is new")
+	c.Flags().BoolVar(&all, "all", false,
+		"back up all tenants with their quotas and queues; with --tenant, only that tenant")
+	c.Flags().StringVar(&base, "base", "",
+		"make an incremental backup on top of the earlier backup in `DIR`, which must be on the same file system")
 	return c
 }
 
@@ -153,7 +157,7 @@ func (a *app) printBackup(m *backup.Manifest) error {
 func snapshotList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list DIR",
-		Short: "list the backups in a directory, or the backup that it is",
+		Short: "list the backups in a directory, which may itself be a backup",
 		RunE: func(_ *cobra.Command, args []string) error {
 			list, err := backup.List(args[0])
 			if err != nil {
@@ -206,7 +210,7 @@ func snapshotDescribe(a *app) *cobra.Command {
 func snapshotVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
-		Short: "check every checksum and record of a backup, without a fleet; exit 4 when something is wrong",
+		Short: "verify every checksum and record of a backup, offline; the exit code is 4 if the backup is damaged",
 		RunE: readingFiles(func(args []string) error {
 			m, err := backup.Verify(args[0], a.reporter("verified"))
 			if err != nil {
@@ -223,7 +227,7 @@ func backupError(err error) error {
 	case err == nil:
 		return nil
 	case backup.IsCorrupt(err):
-		return &checkError{err.Error() + ": nothing of it may be used: take another backup"}
+		return &checkError{err.Error() + ": do not use any part of this backup: take another backup"}
 	case errors.Is(err, fs.ErrNotExist):
 		return usagef("%v", err)
 	}
@@ -235,13 +239,13 @@ func snapshotRestore(a *app) *cobra.Command {
 	var replace, abort bool
 	c := &cobra.Command{
 		Use:   "restore DIR",
-		Short: "restore the queues of a backup, under their own names or one as another",
-		Long: "Restore queues into this fleet, which need not be the one that they are from. All of the backup is verified before anything\n" +
-			"is created. A queue appears under its name when it is whole. Repeat the command after any failure: it goes on.\n" +
-			"Producers must register again (0x0012), and receipts of before are refused.\n\n" +
-			"Each queue goes into the tenant that it was saved from. " +
-			"A missing tenant is made with its saved quotas, but\n" +
-			"without tokens. --tenant restores into that tenant only.",
+		Short: "restore the queues of a backup, optionally under another name",
+		Long: "Restore the queues of a backup into this fleet, which may differ from the fleet that was backed up.\n" +
+			"The whole backup is verified before anything is created. A queue appears under its name only when it\n" +
+			"is complete. After a failure, repeat the command to continue. Producers must register again (code\n" +
+			"0x0012), and receipts from before the restore are invalid.\n\n" +
+			"Each queue is restored into the tenant that it was saved from. A missing tenant is created with its\n" +
+			"saved quotas, but without tokens. --tenant restores into that tenant only.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, n := range [...]string{o.As, o.Queue} {
 				if n != "" {
@@ -266,14 +270,15 @@ func snapshotRestore(a *app) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.Queue, "queue", "", "restore this queue of the backup only")
-	f.StringVar(&o.FromTenant, "from-tenant", "", "take the queues of this tenant of the backup only")
-	f.StringVar(&o.As, "as", "", "the restored queue's name, for one queue")
-	f.BoolVar(&replace, "replace", false, "take the place of the queue that has the name, which is deleted then; for one queue")
-	f.BoolVar(&abort, "abort", false, "remove what an unfinished restore of this backup, under these names, has made")
+	f.StringVar(&o.Queue, "queue", "", "restore only this queue of the backup")
+	f.StringVar(&o.FromTenant, "from-tenant", "", "restore only the queues that this tenant has in the backup")
+	f.StringVar(&o.As, "as", "", "restore a single queue under this name")
+	f.BoolVar(&replace, "replace", false, "replace the existing queue of that name, and delete it; for a single queue")
+	f.BoolVar(&abort, "abort", false,
+		"delete what an unfinished restore of this backup has created; give the same names as before")
 	f.Uint32Var(&o.Replicas, "replicas", 0,
-		"full replicas of the restored queues: 2, 3 or 5; 1 on a single server (default: as they were)")
-	f.Uint32Var(&o.Witnesses, "witnesses", 0, "with --replicas: witnesses, 1 with 2 replicas")
+		"full replicas of the restored queues: 2, 3 or 5; 1 on a single server (default: as in the backup)")
+	f.Uint32Var(&o.Witnesses, "witnesses", 0, "witnesses of the restored queues: 1 with --replicas 2")
 	return c
 }
 
@@ -289,8 +294,8 @@ func (a *app) restore(ctx context.Context, fleet backup.Fleet, dir string, o bac
 		}
 	}
 	if err != nil && isCancelled(ctx) {
-		return fmt.Errorf("%d queues are restored: the same command goes on where this one stopped, "+
-			"with --abort it removes what is unfinished", len(done))
+		return fmt.Errorf("%d queues are restored: repeat the command to continue, or add --abort to remove the "+
+			"unfinished queues", len(done))
 	}
 	return backupError(err)
 }

@@ -14,13 +14,14 @@ import (
 func statusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show the fleet and its hosts",
-		Long: "Show the fleet as one host sees it. ALIVE says whether that host hears a host. ANSWERS only marks " +
-			"the\nhost that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
-			"HEALTH is the same at every host: healthy, slow, stalled, cut-off, or gone if no host hears the host.\n" +
-			"CAUSE is disk, engine or links, and stderr has the details.\n" +
-			"A host that is alive and cannot be reached at its raft or peer port is named on stderr, and so is a\n" +
-			"host whose cold replicas still catch up.",
+		Short: "show the fleet (cluster) and the health of its hosts",
+		Long: "Show the fleet (cluster) as one host sees it. ALIVE says whether that host hears from each other\n" +
+			"host. ASKED marks the host that this command asked. A pipe and --json call that column ANSWERS, so\n" +
+			"\"no\" there is not a fault.\n\n" +
+			"HEALTH is the same on every host: healthy, slow, stalled, cut-off, or gone if no host hears from it.\n" +
+			"CAUSE is disk, engine or links, and stderr has the details.\n\n" +
+			"Stderr also names each host that is alive but unreachable on its raft or peer port, and each host\n" +
+			"whose cold (idle) replicas are still catching up.",
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := a.checkTenant(ctx, c); err != nil {
 				return err

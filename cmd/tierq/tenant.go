@@ -13,18 +13,18 @@ import (
 )
 
 func tenantCommand(a *app) *cobra.Command {
-	return parent("tenant", "keep tenants, which own queues and have quotas",
+	return parent("tenant", "manage tenants, which own queues and have quotas",
 		tenantCreate(a), tenantConfigure(a), tenantPut(a), tenantList(a), tenantDescribe(a), tenantDelete(a))
 }
 
-const tenantPutHelp = `Make a tenant, or change its quotas (docs/operate/quotas.md).
+const tenantPutHelp = `Create a tenant, or replace its quotas (docs/operate/quotas.md).
 
---max-partitions, --max-groups, --max-leases and --max-streams each stay as they are unless given. A call with only
-these flags changes nothing else. Any other call replaces --max-queues, --max-bytes and --publish-rate together, so
-repeat those that should stay.`
+--max-partitions, --max-groups, --max-leases and --max-streams keep their values unless you give
+them. A command with only these flags changes nothing else. Any other command sets --max-queues,
+--max-bytes and --publish-rate together, so repeat the values that should stay.`
 
 func tenantPut(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "put NAME", Short: "make a tenant, or replace its quotas", Long: tenantPutHelp}
+	c := &cobra.Command{Use: "put NAME", Short: "create a tenant, or replace its quotas", Long: tenantPutHelp}
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		if q.hasTotals() || !q.hasLimits() {
 			have = nil
@@ -35,7 +35,7 @@ func tenantPut(a *app) *cobra.Command {
 }
 
 func tenantCreate(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "create NAME", Short: "create a tenant, unless it exists with the given quotas"}
+	c := &cobra.Command{Use: "create NAME", Short: "create a tenant; safe to repeat with the same quotas"}
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		if have != nil {
 			return nil, q.compare(have)
@@ -46,7 +46,7 @@ func tenantCreate(a *app) *cobra.Command {
 }
 
 func tenantConfigure(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "configure NAME", Short: "change the given quotas of a tenant; without flags, show them"}
+	c := &cobra.Command{Use: "configure NAME", Short: "change a tenant's quotas, or show them if no flag is given"}
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		switch {
 		case have == nil:
@@ -89,7 +89,7 @@ func listedTenant(ctx context.Context, c *client.Client, name string) (*tierqv1.
 func tenantList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "show the tenants with their quotas",
+		Short: "list the tenants with their quotas and usage",
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			ts, err := c.ListTenants(ctx)
 			if err != nil {
@@ -104,10 +104,10 @@ func tenantList(a *app) *cobra.Command {
 func tenantDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe [NAME]",
-		Short: "show the quotas of your own tenant, and their use",
-		Long: "Show the quotas of the token's tenant, and their use. Any token without grants may ask, and an\n" +
-			"operator names another tenant with --tenant. The figures come from a host's survey, and can be some\n" +
-			"seconds old.",
+		Short: "show a tenant's quotas and usage",
+		Long: "Show a tenant's quotas and usage. Without NAME, the command shows the tenant of your token. Only an\n" +
+			"operator can name another tenant. A token that is limited to some queues (--allow) cannot use the\n" +
+			"command. The numbers can be a few seconds old.",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return nil
@@ -130,7 +130,8 @@ func tenantDescribe(a *app) *cobra.Command {
 				return code.New(code.NotPermitted, "quotas cover all queues of the tenant: use a token without grants")
 			}
 			return cmp.Or(a.checkTenant(ctx, c), error(code.New(code.MutationFenced,
-				"host %d tells no quotas, as a host of an older version does: upgrade the host, then repeat", o.Host)))
+				"host %d reports no quotas, probably because it runs an older version: upgrade the host, then "+
+					"repeat", o.Host)))
 		}),
 	}
 }
@@ -172,7 +173,7 @@ func tenantTable(ts []*tierqv1.Tenant, queues bool) *table {
 func tenantDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete NAME",
-		Short: "remove a tenant that has no queues, and its tokens",
+		Short: "delete a tenant and its tokens; the tenant must have no queues",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.DeleteTenant(ctx, args[0]) })
 		},

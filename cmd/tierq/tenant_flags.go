@@ -21,15 +21,19 @@ type quotaFlags struct {
 
 func (q *quotaFlags) add(c *cobra.Command) {
 	q.cmd = c
-	const anyNumber, byDefault = " (0: any number)", " (0: the default)"
+	const anyNumber, byDefault = "; 0 means no limit", "; 0 means the default"
 	f := c.Flags()
-	f.Uint32Var(&q.queues, "max-queues", 0, "how many queues it may have"+anyNumber)
-	f.Uint64Var(&q.bytes, "max-bytes", 0, "how many bytes its queues may store together"+anyNumber)
-	f.Uint32Var(&q.rate, "publish-rate", 0, "messages a second that it may publish through each host"+anyNumber)
-	f.Uint32Var(&q.partitions, "max-partitions", 0, "partitions that its queues may have together"+byDefault)
-	f.Uint32Var(&q.groups, "max-groups", 0, "groups that it may have on each host, counted per partition"+byDefault)
-	f.Uint32Var(&q.leases, "max-leases", 0, "messages that its consumers may hold on each host"+byDefault)
-	f.Uint32Var(&q.streams, "max-streams", 0, "streams and waiting receives that it may have on each host"+byDefault)
+	f.Uint32Var(&q.queues, "max-queues", 0, "maximum number of queues"+anyNumber)
+	f.Uint64Var(&q.bytes, "max-bytes", 0, "maximum bytes stored in all of the tenant's queues"+anyNumber)
+	f.Uint32Var(&q.rate, "publish-rate", 0,
+		"maximum messages per second that the tenant may publish through each host"+anyNumber)
+	f.Uint32Var(&q.partitions, "max-partitions", 0,
+		"maximum number of partitions in all of the tenant's queues"+byDefault)
+	f.Uint32Var(&q.groups, "max-groups", 0,
+		"maximum number of groups on each host, counting a group once per partition"+byDefault)
+	f.Uint32Var(&q.leases, "max-leases", 0, "maximum number of leased messages on each host"+byDefault)
+	f.Uint32Var(&q.streams, "max-streams", 0,
+		"maximum number of streams and waiting receive calls on each host"+byDefault)
 }
 
 // hasTotals reports whether one of the three quotas was given that a put replaces together.

@@ -15,11 +15,16 @@ type tlsFlags struct {
 }
 
 func (f *tlsFlags) register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.on, "tls", false, "speak TLS and trust the system's CAs; --ca, --cert and --server-name turn it on too")
-	fs.StringVar(&f.ca, "ca", os.Getenv("TIERQ_CA"), "PEM file of the CA that the fleet's certificates are checked against (env TIERQ_CA)")
-	fs.StringVar(&f.cert, "cert", os.Getenv("TIERQ_CERT"), "PEM file of the client certificate, where the fleet asks for one (env TIERQ_CERT)")
-	fs.StringVar(&f.key, "cert-key", os.Getenv("TIERQ_CERT_KEY"), "PEM file of its private key (env TIERQ_CERT_KEY)")
-	fs.StringVar(&f.serverName, "server-name", os.Getenv("TIERQ_SERVER_NAME"), "name that the fleet's certificates must be for, in place of the address (env TIERQ_SERVER_NAME)")
+	fs.BoolVar(&f.on, "tls", false,
+		"connect with TLS, and trust the system's CAs; --ca, --cert and --server-name also turn TLS on")
+	fs.StringVar(&f.ca, "ca", os.Getenv("TIERQ_CA"),
+		"PEM file of the CA that signed the hosts' certificates (env TIERQ_CA)")
+	fs.StringVar(&f.cert, "cert", os.Getenv("TIERQ_CERT"),
+		"PEM file of the client certificate, if the fleet requires mutual TLS, or mTLS (env TIERQ_CERT)")
+	fs.StringVar(&f.key, "cert-key", os.Getenv("TIERQ_CERT_KEY"),
+		"PEM file of the client certificate's private key (env TIERQ_CERT_KEY)")
+	fs.StringVar(&f.serverName, "server-name", os.Getenv("TIERQ_SERVER_NAME"),
+		"name to verify in the hosts' certificates, instead of the address (env TIERQ_SERVER_NAME)")
 }
 
 func (f *tlsFlags) wanted() bool {

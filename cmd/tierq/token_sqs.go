@@ -9,7 +9,8 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-const tokenSQSHelp = "also make an access key for AWS SDKs; with --file, the key goes to the credentials file FILE.aws"
+const tokenSQSHelp = "also create an access key for the SQS API and AWS SDKs; with --file, the key is written to the " +
+	"credentials file FILE.aws"
 
 // createSigningToken makes a token that signs SQS requests. With a file, no secret is shown.
 func (a *app) createSigningToken(ctx context.Context, c *client.Client, t *tierqv1.Token, file string) error {

@@ -22,9 +22,10 @@ type termFlags struct {
 
 func (f *termFlags) add(c *cobra.Command) {
 	c.Flags().StringSliceVar(&f.allow, "allow", nil,
-		"in place of --role: a role on some queues, such as produce:orders or 'consume:mail-*'; may be repeated")
+		"instead of --role: grant a role on some queues only (an ACL), such as produce:orders or 'consume:mail-*'; "+
+			"may be repeated")
 	c.Flags().StringVar(&f.expires, "expires", "",
-		"end the token after so long, or at a time: 90d, 2030-01-02T15:04:05Z (default: never)")
+		"when the token expires: a duration such as 90d, or a time such as 2030-01-02T15:04:05Z (default: never)")
 }
 
 // apply refuses an empty flag too: an unset variable of a script would widen the token.
@@ -34,7 +35,7 @@ func (f *termFlags) apply(c *cobra.Command, t *tierqv1.Token) error {
 	case err != nil:
 		return usagef("--allow: %v", err)
 	case c.Flags().Changed("allow") && len(t.Roles) > 0:
-		return usagef("--role and --allow exclude each other: write a role for all queues as --allow 'consume:*'")
+		return usagef("--role and --allow cannot be combined: write a role for all queues as --allow 'consume:*'")
 	case grants == "" && len(t.Roles) == 0:
 		return usagef("a token needs a role: give --role produce, consume, admin or operator, or --allow ROLE:QUEUE")
 	}

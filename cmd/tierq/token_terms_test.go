@@ -25,8 +25,8 @@ func TestWrongTermsOfAToken(t *testing.T) {
 	for flags, want := range map[string]string{
 		"":                             "give --role",
 		"--allow=":                     "--allow ROLE:QUEUE",
-		"--role admin --allow=":        "exclude each other",
-		"--role admin --allow admin:a": "exclude each other",
+		"--role admin --allow=":        "cannot be combined",
+		"--role admin --allow admin:a": "cannot be combined",
 		"--allow orders":               `--allow: "orders": write ROLE:QUEUE`,
 		"--allow operator:a":           "produce, consume or admin",
 		"--allow consume:*-mail":       "only the last character",

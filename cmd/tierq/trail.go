@@ -26,12 +26,17 @@ func trailCommand(a *app) *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use:   "trail",
-		Short: "show who has changed what, and who was refused",
-		Long: "Show the newest admin acts, oldest first. Nothing is consumed. The hosts need the key trail, and the\n" +
-			"token must be allowed to consume that queue. --tenant leaves out the acts in other tenants.\n\n" +
-			"OUTCOME is done, failed (nothing has changed), refused (the caller lacked a token or a right), or\n" +
-			"unknown (the act still runs, or may have taken effect). SKIPPED counts earlier refusals that have no\n" +
-			"record. --json adds each act's request and result.",
+		Short: "show the audit log: who changed what, and who was denied",
+		Long: "Show the newest admin operations in the audit log, oldest first. The command consumes nothing. The\n" +
+			"hosts' configuration must set the key \"trail\", which names the audit log's queue. Your token must be\n" +
+			"allowed to consume that queue. --tenant leaves out the operations in other tenants.\n\n" +
+			"OUTCOME is one of:\n\n" +
+			"    done     the operation succeeded\n" +
+			"    failed   the operation changed nothing\n" +
+			"    refused  the caller had no valid token, or lacked the permission\n" +
+			"    unknown  the operation is still running, or may have taken effect\n\n" +
+			"SKIPPED counts earlier denied calls that have no record of their own. --json adds each operation's\n" +
+			"request and result.",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			q.Tenant = a.auth.tenant
 			q.SinceUnixMs, err = parsePast("since", since)
@@ -42,12 +47,14 @@ func trailCommand(a *app) *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&q.Queue, "queue", "", "only the acts on this queue")
-	fs.StringVar(&q.Call, "call", "", "only the calls whose name begins so, those of SQS too: Purge, CreateToken")
+	fs.StringVar(&q.Queue, "queue", "", "only operations on this queue")
+	fs.StringVar(&q.Call, "call", "",
+		"only API calls whose name begins with this text, such as Purge or CreateToken; includes SQS calls")
 	fs.StringVar(&q.Caller, "caller", "",
-		"only the acts of this caller: a token's name or id, a JWT's subject, or "+acts.OperatorFile)
-	fs.StringVar(&since, "since", "", "only those since a time, or so long ago: 2030-01-02T15:04:05Z, 2h")
-	fs.IntVar(&limit, "limit", 50, "at most so many, the newest")
+		"only operations by this caller: a token's name or id, the subject of a JWT (OIDC), or "+acts.OperatorFile)
+	fs.StringVar(&since, "since", "",
+		"only operations since this time, such as 2030-01-02T15:04:05Z, or 2h for two hours ago")
+	fs.IntVar(&limit, "limit", 50, "maximum number of operations; the newest are shown")
 	return c
 }
 
@@ -61,7 +68,7 @@ func checkTrailFlags(c *cobra.Command, q acts.Query, limit int) error {
 	}
 	switch {
 	case limit < 1 || limit > maxActs:
-		return usagef("--limit is 1 to %d", maxActs)
+		return usagef("--limit must be 1 to %d", maxActs)
 	case !callName.MatchString(q.Call):
 		return usagef("--call %.80q: give the name of a call or its beginning, such as PurgeQueue or Purge", q.Call)
 	case q.Queue != "":
@@ -81,11 +88,11 @@ func (a *app) findTrail(ctx context.Context) (trail *tierqv1.Trail, err error) {
 			return err
 		}
 		if slices.Contains(res.Caller.GetRoles(), "operator") {
-			return &checkError{fmt.Sprintf("host %d keeps no trail: add `trail: {tenant: ops, queue: trail}` "+
-				"to the file of each full host, and restart the hosts one by one", res.Host)}
+			return &checkError{fmt.Sprintf("host %d has no audit log: add `trail: {tenant: ops, queue: trail}` to "+
+				"the configuration of each full host, and restart the hosts one by one", res.Host)}
 		}
-		return &checkError{"this token may read no trail, or the host keeps none: " +
-			"use an operator's token, or a token that may consume the trail's queue"}
+		return &checkError{"this token may not read the audit log, or the host has none: use an operator's token, or " +
+			"a token that may consume the audit log's queue"}
 	})
 	return trail, err
 }
@@ -102,7 +109,8 @@ func trailEnd(ctx context.Context, c *client.Client, trail *tierqv1.Trail) (uint
 	if err == nil && !slices.ContainsFunc(tenants, func(t *tierqv1.Tenant) bool { return t.Name == trail.Tenant }) {
 		fix = advice.Command("tierq tenant create %s", trail.Tenant) + " and " + fix
 	}
-	return 0, &checkError{fmt.Sprintf("the trail's queue %s/%s does not exist, so no act is stored: create it with %s",
+	return 0, &checkError{fmt.Sprintf("the audit log's queue %s/%s does not exist, so no operation is stored: create "+
+		"it with %s",
 		trail.Tenant, trail.Queue, fix)}
 }
 
@@ -131,10 +139,11 @@ func (a *app) printTrail(ctx context.Context, q acts.Query, limit int) error {
 	shown := r.Acts[:min(limit, len(r.Acts))]
 	slices.Reverse(shown)
 	if older || len(r.Acts) > limit {
-		return a.printPart(actsTable(shown), "the list is cut to the newest %d: raise --limit, or add a filter", limit)
+		return a.printPart(actsTable(shown),
+			"the list is truncated to the newest %d: raise --limit, or add a filter", limit)
 	}
 	if len(shown) == 0 && q.Call != "" {
-		defer a.complain("no act matches: --call takes the spelling of the column CALL, such as PurgeQueue")
+		defer a.complain("no operation matches: write --call as in the column CALL, such as PurgeQueue")
 	}
 	return a.print(actsTable(shown))
 }

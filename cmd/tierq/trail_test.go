@@ -11,7 +11,7 @@ import (
 
 func TestWrongFlagsOfTrail(t *testing.T) {
 	for flag, want := range map[string]string{
-		"--limit=0": "--limit is 1 to", "--limit=100001": "--limit is 1 to", "--caller=": "--caller is empty",
+		"--limit=0": "--limit must be 1 to", "--limit=100001": "--limit must be 1 to", "--caller=": "--caller is empty",
 		"--since=soon": "such as 2h", "--call=queue purge": "such as PurgeQueue", "--queue=a*": "queue name",
 	} {
 		requireUsage(t, want, "trail", flag)

@@ -73,7 +73,8 @@ func (a *app) notePorts(st *tierqv1.FleetStatusResponse) {
 func (a *app) noteReturns(st *tierqv1.FleetStatusResponse) {
 	for _, h := range st.GetHosts() {
 		if h.ColdComparing {
-			a.complain(fmt.Sprintf("host %d compares its cold replicas, and %d wait to catch up so far", h.Id, h.ColdBehind))
+			a.complain(fmt.Sprintf("host %d is comparing its cold replicas, and so far %d wait to catch "+
+				"up", h.Id, h.ColdBehind))
 		} else if h.ColdBehind > 0 {
 			a.complain(fmt.Sprintf("host %d has %d cold replicas that wait to catch up", h.Id, h.ColdBehind))
 		}
@@ -86,7 +87,8 @@ func (a *app) noteOldList(ctx context.Context, c *client.Client) *tierqv1.FleetS
 	defer cancel()
 	st, err := c.FleetStatus(ctx) // The list is of use without the note.
 	if err == nil && isCutOff(st) {
-		a.complain(fmt.Sprintf("host %d reaches no majority of the hosts, so its list may be old: run `tierq doctor`",
+		a.complain(fmt.Sprintf("host %d cannot reach a majority of the hosts, so its list may be out of date: run "+
+			"`tierq doctor`",
 			st.Host))
 	}
 	return st
@@ -104,11 +106,11 @@ func (a *app) noteOldFigures(q *tierqv1.Queue) {
 		case doctor.QuorumName(p.QuorumState) == "quarantined":
 			fmt.Fprintf(a.err, "partition %d is quarantined: the counts and groups leave it out\n", p.Number)
 		case !isLed(p):
-			a.complain(fmt.Sprintf("partition %d has no leader, so its counts may be old: run `tierq doctor`",
+			a.complain(fmt.Sprintf("partition %d has no leader, so its counts may be out of date: run `tierq doctor`",
 				p.Number))
 		case p.Stale:
-			a.complain(fmt.Sprintf("no quorum has confirmed the leader and the counts of partition %d, "+
-				"so they may be old: run `tierq doctor`", p.Number))
+			a.complain(fmt.Sprintf("no quorum has confirmed the leader and the counts of partition %d, so they may "+
+				"be out of date: run `tierq doctor`", p.Number))
 		}
 	}
 	a.noteUnheardHomes(q.Groups)

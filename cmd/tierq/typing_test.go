@@ -125,7 +125,7 @@ func typeChoices(f *tokenFleet) {
 		typed{line: "receive Cased --group g --wait 20s --output JSON", out: `"receipt"`},
 		typed{line: "token create default --role Produce,CONSUME --name cased"},
 		typed{line: "token list", out: `produce,consume`},
-		typed{line: "queue create x --mode LOGS", exit: exitUsage, errs: `--mode "LOGS": it is work or log`},
+		typed{line: "queue create x --mode LOGS", exit: exitUsage, errs: `--mode "LOGS": must be work or log`},
 	)
 }
 
@@ -191,7 +191,7 @@ func typeFiles(f *tokenFleet) {
 		typed
 		bodies []string
 	}{
-		{typed{line: "-", stdin: "unread", errs: "say --file -"}, []string{"-"}},
+		{typed{line: "-", stdin: "unread", errs: "use --file -"}, []string{"-"}},
 		{typed{line: "--file -", stdin: pretty}, []string{pretty}},
 		{typed{line: "--file " + f.write("order.json", pretty)}, []string{pretty}},
 		{typed{line: "--lines", stdin: windows}, lines},
@@ -201,7 +201,7 @@ func typeFiles(f *tokenFleet) {
 		{typed{line: "--lines", stdin: "a\rb", errs: "CR but no LF"}, []string{"a\rb"}},
 		{typed{line: "--lines --raw", stdin: "\ufeffa\r\n"}, []string{"\ufeffa\r"}},
 		{typed{stdin: pretty, exit: exitUsage, errs: "--file - for all of stdin"}, nil},
-		{typed{line: "x --file -", exit: exitUsage, errs: "exclude each other"}, nil},
+		{typed{line: "x --file -", exit: exitUsage, errs: "cannot be combined"}, nil},
 		{typed{line: "--lines --file=", exit: exitUsage, errs: "--file is empty"}, nil},
 		{typed{line: "--file " + f.path("nosuch"), exit: exitUsage, errs: "nosuch: no such file"}, nil},
 		{typed{line: "--file " + f.dir, exit: exitUsage, errs: "is a directory"}, nil},
@@ -293,7 +293,7 @@ func (f *tokenFleet) walk(line string) (all []string) {
 			require.Empty(f.t, errs)
 			return all
 		}
-		require.Contains(f.t, errs, "go on with --cursor "+at+",")
+		require.Contains(f.t, errs, "continue with --cursor "+at+",")
 		require.Less(f.t, len(all), 2000, "%s does not end", line)
 	}
 }
@@ -327,16 +327,16 @@ func typeCutLists(f *tokenFleet) {
 		}
 	}
 	f.typeIn(
-		typed{line: "browse cut", errs: "cut after row 100: go on with --cursor 0:101,"},
+		typed{line: "browse cut", errs: "truncated after row 100: continue with --cursor 0:101,"},
 		typed{line: "browse cut --cursor 101", exit: exitUsage, errs: "copy the cursor"},
-		typed{line: "delayed list cut --cursor 0:101", exit: exitUsage, errs: "of another list"},
+		typed{line: "delayed list cut --cursor 0:101", exit: exitUsage, errs: "belongs to another list"},
 		typed{line: "events --limit 1 --json", out: `"cut":true}\]`, errs: "--limit 2000"},
 		typed{line: "events --limit 2000", errs: `^$`},
 		typed{line: "queue create held"},
 		typed{line: "group create held g --lease 1h"},
 		typed{line: "send held --lines", stdin: strings.Repeat("x\n", maxHeld+1)},
 		typed{line: fmt.Sprint("receive held --group g --follow --max ", maxHeld+1)},
-		typed{line: "group consumers held g --messages", errs: "cut to 1000 of 1001"},
+		typed{line: "group consumers held g --messages", errs: "truncated to 1000 of 1001"},
 	)
 }
 

@@ -9,7 +9,7 @@ import (
 func versionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "print the version of this program; `tierq status` shows that of a host",
+		Short: "print this program's version; `tierq status` shows a host's version",
 		RunE: func(*cobra.Command, []string) error {
 			if a.json {
 				t := newTable("VERSION")

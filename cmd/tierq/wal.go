@@ -14,13 +14,14 @@ import (
 )
 
 func walCommand(a *app) *cobra.Command {
-	return parent("wal", "look into a host's Raft log, also while the host runs", walDump(a), walVerify(a), walStats(a))
+	return parent("wal", "inspect a host's write-ahead log (Raft log), even while the host runs",
+		walDump(a), walVerify(a), walStats(a))
 }
 
 func walDump(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "dump PATH",
-		Short: "print every record of a log's directory or of one segment file, a line each",
+		Short: "print every record of a log directory or segment file, one per line",
 		RunE: readingFiles(func(args []string) error {
 			out := bufio.NewWriterSize(a.out, 256<<10)
 			err := wal.Dump(filtered{out, plainLines}, args[0])
@@ -32,7 +33,7 @@ func walDump(a *app) *cobra.Command {
 func walVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify PATH",
-		Short: "check every byte of a log's directory; exit 4 when something is wrong",
+		Short: "verify every byte of a log directory; the exit code is 4 if the log is damaged",
 		RunE: readingFiles(func(args []string) error {
 			r, err := wal.Verify(args[0])
 			if err != nil {
@@ -52,7 +53,7 @@ func walVerify(a *app) *cobra.Command {
 func walStats(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stats PATH",
-		Short: "show how much of each segment is live, and every replica's state",
+		Short: "show how much of each segment is still in use, and each replica's state",
 		RunE: readingFiles(func(args []string) error {
 			r, err := wal.Stats(args[0])
 			if err != nil {

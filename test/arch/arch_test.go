@@ -152,7 +152,8 @@ var rules = map[string]rule{
 		"internal/logbuffer", "internal/visible"}},
 	"cmd/tierq/internal/acts": {ours: []string{"node/api", "queue/api/..."}},
 	"internal/definitions": {ours: []string{"internal/sidebyside", "host/catalog", "node/api", "node/notation", "node/outbox",
-		"node/yamlfile", "internal/filters", "internal/visible", "queue", "queue/client", "queue/code", "queue/api/..."}},
+		"node/yamlfile", "internal/filters", "internal/visible", "queue", "queue/client", "queue/code",
+		"queue/api/..."}},
 	"internal/usermodel/commands": {ours: []string{"internal/definitions", "node/backup", "queue/client"}},
 
 	"test/sim":                  {ours: []string{"test/sim/internal/outcome", "test/sim/internal/overlay"}},

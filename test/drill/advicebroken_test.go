@@ -81,12 +81,12 @@ func adviseOnHostsDown(a *advising) {
 	a.looks(a.console("catalog has no leader"), "noCatalogLeader: status")
 	a.looks(a.console("partitions have no leader"), "noLeader: status")
 	a.looks(a.console("too few voters"), "nextLossBelowQuorum: status")
-	a.looks(a.until("tierq queue list --timeout 2s", "list may be old(?s).*not counted"),
+	a.looks(a.until("tierq queue list --timeout 2s", "list may be out of date(?s).*not counted"),
 		"noteOldList: doctor", "countQueues: queue describe")
 	runbook := advised.RunbookSentences(a.t)
 	a.looks(runbook["RB-7"], "RB-7: status")
 	a.looks(runbook["RB-8"], "RB-8: status")
-	a.looks(a.until("tierq queue describe $Q", "may be old"), "noteOldFigures: doctor")
+	a.looks(a.until("tierq queue describe $Q", "may be out of date"), "noteOldFigures: doctor")
 	a.looks(a.until("tierq shard check $Q --timeout 20s", "has no leader"), "checkAll: doctor")
 	remedy := a.console("hosts are silent")
 	second.Start()

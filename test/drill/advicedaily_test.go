@@ -227,7 +227,7 @@ func adviseOnMovedLetters(a *advising) {
 	a.do("tierq queue configure $Q --max-messages 1")
 	waits := a.fails("tierq dead redrive $Q --group mover --all --timeout 1s")
 	require.Contains(a.t, a.do(a.advice(waits, "follow: dead cancel")), "cancelled")
-	require.Contains(a.t, a.fails(a.advice(waits, "follow: dead status")), "stopped before its end")
+	require.Contains(a.t, a.fails(a.advice(waits, "follow: dead status")), "stopped before it finished")
 }
 
 func adviseOnQuotas(a *advising) {

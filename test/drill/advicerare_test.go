@@ -239,7 +239,7 @@ func adviseOnLostReads(a *advising) {
 
 	second := a.f.Host(2)
 	second.Kill()
-	output := a.until("tierq shard verify $Q", "serves no read")
+	output := a.until("tierq shard verify $Q", "does not answer reads")
 	require.Contains(a.t, a.looks(output, "printExamined: doctor"), "host 2")
 	second.Restart()
 	a.until("tierq shard verify $Q", "")

@@ -120,7 +120,7 @@ func adviseOnBackups(a *advising) {
 	a.do("tierq snapshot save $Q 'second backup'",
 		`for f in $(cd 'second backup'; find . -type f ! -name '*.json'); do truncate -s 9 "second backup/$f"; done`)
 	line := a.advice(a.do("tierq snapshot save $Q third --base 'second backup'"), "noteUnused: snapshot verify")
-	a.changes(func() { require.Contains(a.t, a.fails(line), "nothing of it may be used") })
+	a.changes(func() { require.Contains(a.t, a.fails(line), "do not use any part") })
 }
 
 func adviseOnManyLeases(a *advising) {

@@ -182,7 +182,7 @@ func TestFaultLooks(t *testing.T) {
 	awaitLook(f, "status", `3 +witness +no`, true)
 	doctor(`leader +fail +q0/0 +no leader: bring back a majority of its hosts \(silent: hosts 2, 3\)`)
 	described := takeLook(f, "queue describe q0")
-	assert.Contains(t, described.Stderr, "partition 0 has no leader, so its counts may be old")
+	assert.Contains(t, described.Stderr, "partition 0 has no leader, so its counts may be out of date")
 	assert.NotRegexp(t, `full +yes`, described.Stdout)
 	for _, line := range []string{"status", "events", "queue usage", "shard digest q1"} {
 		assert.Zero(t, takeLook(f, line).Exit, line)
@@ -190,7 +190,7 @@ func TestFaultLooks(t *testing.T) {
 	for _, line := range []string{"host list", "queue list", "tenant list", "token list"} {
 		r := takeLook(f, line)
 		assert.Zero(t, r.Exit, line)
-		assert.Contains(t, r.Stderr, "its list may be old", line)
+		assert.Contains(t, r.Stderr, "its list may be out of date", line)
 	}
 	for _, line := range []string{"replicate", "group list q0"} {
 		assert.Contains(t, takeLook(f, line+" --timeout 3s").Stderr, "(silent: hosts 2, 3)", line)

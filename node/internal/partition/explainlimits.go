@@ -17,9 +17,9 @@ func (x *explainer) limited(t home.Throttle) bool {
 	limits, until := api.ProtoLimits(x.group.Config.Limits), at(x.out.NotBefore)
 	switch t.Limit {
 	case home.LimitGroupHold:
-		x.say("held", "a release holds the group in this partition until %s", until)
+		x.say("held", "a release has put the group on hold in this partition until %s", until)
 	case home.LimitKeyHold:
-		x.say("held", "a release holds the key until %s, or a removal or burial that is under way does", until)
+		x.say("held", "the key is on hold until %s, because of a release or a running bulk action", until)
 	case home.LimitKeyLeases:
 		x.say("key-limit", "the key has %d messages in flight, which is its limit: the next goes when a lease ends",
 			limits.GetMaxInFlightPerKey())
