@@ -8,6 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
+
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/node/nodetest"
 )
 
 func TestUsualNames(t *testing.T) {
@@ -40,6 +43,21 @@ func TestANounThatCreatesAlsoListsAndDescribes(t *testing.T) {
 		assert.Equal(t, has("delete"), has("remove"), c.CommandPath())
 		assert.Equal(t, has("delete"), has("rm"), c.CommandPath())
 	})
+}
+
+func TestATerminalCallsLeasedMessagesLeased(t *testing.T) {
+	fleettest.Run(t, testATerminalCallsLeasedMessagesLeased)
+}
+
+func testATerminalCallsLeasedMessagesLeased(t *testing.T) {
+	typed, await := onATerminal(t, nodetest.New(t))
+	typed("queue create q", "")
+	typed("group create q g --lease 1h", "")
+	typed("send q one", "")
+	await("^one\n$", "receive q g --consumer c")
+	assert.Regexp(t, `LEASED\n1 +0 +1\n.*0:1 is leased to "c"`, typed("message remove q --group g --all", ""))
+	assert.Contains(t, typed("message remove q --group g --all --json", ""), `"held":1`)
+	assert.Contains(t, typed("group consumers q g --messages", ""), "LEASED_MS")
 }
 
 func typeUsualNames(f *tokenFleet) {

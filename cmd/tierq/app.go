@@ -121,7 +121,7 @@ func parent(use, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: noUnknownCommand, RunE: func(c *cobra.Command, _ []string) error {
 		var names []string
 		for _, k := range children {
-			names = append(names, k.Name())
+			names = append(names, listedName(k))
 		}
 		return usagef("%s needs a command: %s", c.CommandPath(), strings.Join(names, ", "))
 	}}

@@ -160,6 +160,8 @@ func stamp(ms uint64) time.Time {
 	return time.UnixMilli(int64(ms)).UTC()
 }
 
+const deadSelectionHelp = "Select dead letters by address, with --reason or --older, or with --all."
+
 // deadSelection is what redrive and purge have in common.
 type deadSelection struct {
 	deadFilter
@@ -253,6 +255,8 @@ func deadPurge(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "purge QUEUE [ADDRESS...]",
 		Short: "delete dead letters permanently",
+		Long: "Delete a group's dead letters permanently. With --moved, delete those in the group's dead-letter\n" +
+			"queue (DLQ) instead.\n\n" + deadSelectionHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			addresses, err := f.args(args)
 			if err != nil {

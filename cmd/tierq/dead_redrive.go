@@ -33,6 +33,8 @@ func deadRedrive(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "redrive QUEUE [ADDRESS...]",
 		Short: "redeliver dead letters, including those in the group's dead-letter queue",
+		Long: "Redeliver dead letters to their group, including those that were moved to the group's dead-letter\n" +
+			"queue (DLQ). Each message's attempt count starts again.\n\n" + deadSelectionHelp,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if r.addresses, err = r.args(args); err != nil {
 				return err

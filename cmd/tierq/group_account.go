@@ -15,7 +15,7 @@ const accountHelp = `Each message that a group still has is in one of six states
     IN_FLIGHT  is leased to a consumer
     RETRYING   waits for its backoff, or for the delay of a release
     DELAYED    was published with a delay, and is not due yet
-    BLOCKED    waits for earlier messages with its key, or is beyond the group's look-ahead
+    BLOCKED    waits for earlier messages with its key, or is further back than the group looks ahead
     DEAD       is a dead letter
 
 Two more columns appear if a group has such messages. THROTTLED counts the READY messages that wait

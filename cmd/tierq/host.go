@@ -236,7 +236,8 @@ func hostDrain(a *app) *cobra.Command {
 					return err
 				}
 				if cancel || noWait {
-					return ifCancelled(a.printDrain(ctx, c, id), "the fleet has made the change: see `tierq host list`")
+					return ifCancelled(a.printDrain(ctx, c, id),
+						"the fleet has applied the change: see `tierq host list`")
 				}
 				return a.awaitDrain(ctx, c, id)
 			})

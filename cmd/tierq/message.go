@@ -197,5 +197,5 @@ func nameHeld(t *table, sum *tierqv1.ActOnMessagesResponse) error {
 	if t.also("held_messages", list); sum.Held > heldNamed {
 		names = append(names, fmt.Sprintf("and %d more are leased", sum.Held-heldNamed))
 	}
-	return &checkError{strings.Join(names, ", ") + ": --take-held takes a message from its consumer"}
+	return &checkError{strings.Join(names, ", ") + ": --take-held includes leased messages"}
 }

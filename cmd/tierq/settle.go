@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,6 +29,8 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 	c := &cobra.Command{
 		Use:   use + " QUEUE RECEIPT...",
 		Short: short,
+		Long: strings.ToUpper(short[:1]) + short[1:] + ".\n\n" +
+			"A RECEIPT (SQS: receipt handle) identifies one lease. `tierq receive --json` prints it.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if n := len(args) - 1; n > maxReceipts {
 				return usagef("%d receipts are too many: give at most %d", n, maxReceipts)

@@ -39,7 +39,7 @@ func noUnknownCommand(c *cobra.Command, args []string) error {
 func commandNames(c *cobra.Command) string {
 	var names []string
 	for _, sub := range c.Commands() {
-		names = append(names, sub.Name())
+		names = append(names, listedName(sub))
 	}
 	return strings.Join(names, ", ")
 }

@@ -15,7 +15,7 @@ func statusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the fleet (cluster) and the health of its hosts",
-		Long: "Show the fleet (cluster) as one host sees it. ALIVE says whether that host hears from each other\n" +
+		Long: "Show the fleet (cluster) as one host sees it. ALIVE says whether that host hears from the listed\n" +
 			"host. ASKED marks the host that this command asked. A pipe and --json call that column ANSWERS, so\n" +
 			"\"no\" there is not a fault.\n\n" +
 			"HEALTH is the same on every host: healthy, slow, stalled, cut-off, or gone if no host hears from it.\n" +
