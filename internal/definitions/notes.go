@@ -58,8 +58,8 @@ var fixedZones = map[string]string{"EST": "America/New_York", "MST": "America/De
 
 // ScheduleWarnings says where the times of a valid schedule are probably not the intended ones.
 func ScheduleWarnings(spec *tierqv1.ScheduleSpec) []string {
-	switch zone := spec.Zone; {
-	case spec.EveryMs != 0 && zone != "" && zone != "UTC":
+	switch zone := spec.Canonical().Zone; {
+	case spec.EveryMs != 0 && zone != "UTC":
 		return []string{fmt.Sprintf("an interval counts from midnight UTC, whatever the zone: for a time of day in %s "+
 			`use a cron expression, such as "0 0 * * *"`, zone)}
 	case fixedZones[zone] != "":

@@ -17,17 +17,19 @@ const (
 	// maxEveryMs is ten years.
 	maxEveryMs = 10 * 365 * 24 * 3600 * 1000
 	allHours   = 1<<24 - 1
+	// dayOfMonth is the position of that field.
+	dayOfMonth = 2
 )
 
 // A 29 February may be eight years away.
 var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
-	cron.DowOrDom).WithMaxSearchYears(9)
+	cron.DowOrDom | cron.DomL).WithMaxSearchYears(9)
 
 var (
 	descriptors = []string{"@hourly", "@daily", "@midnight", "@weekly", "@monthly", "@yearly", "@annually"}
 	fields      = [...]struct{ name, values string }{
-		{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of month", "1 to 31"}, {"month", "1 to 12 or jan to dec"},
-		{"day of week", "0 to 7 or sun to sat"},
+		{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of month", "1 to 31 or L for the last day"},
+		{"month", "1 to 12 or jan to dec"}, {"day of week", "0 to 7 or sun to sat"},
 	}
 	word     = regexp.MustCompile(`\S+`)
 	item     = `(\*|\?|\w+(-\w+)?)(/\d+)?`
@@ -66,6 +68,12 @@ func LoadZone(name string) (*time.Location, error) {
 			name)
 	}
 	return zone, nil
+}
+
+// HasLastDay reports whether an expression uses L, the last day of a month.
+func HasLastDay(expression string) bool {
+	words := word.FindAllString(strings.ToLower(expression), -1)
+	return len(words) == len(fields) && strings.Contains(words[dayOfMonth], "l")
 }
 
 func parse(expression string) (*cron.SpecSchedule, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,10 @@ func TestNext(t *testing.T) {
 		{"0 0 13 * fri", "", "2027-01-07 00:00 +0000", "2027-01-08 00:00 +0000, 2027-01-13 00:00 +0000"},
 		{"0 0 29 2 *", "Europe/Berlin", "2096-03-01 00:00 +0100", "2104-02-29 00:00 +0100"},
 		{"0 12 * * *", "Europe/Berlin", "2040-12-31 06:00 +0100", "2040-12-31 12:00 +0100, 2041-01-01 12:00 +0100"},
+		{"0 0 L * *", "", "2028-01-01 00:00 +0000", "2028-01-31 00:00 +0000, 2028-02-29 00:00 +0000"},
+		{"0 9 15,l * ?", "Asia/Tokyo", "2027-04-01 00:00 +0900", "2027-04-15 09:00 +0900, 2027-04-30 09:00 +0900"},
+		{"0 0 L-1 feb *", "", "2027-01-01 00:00 +0000", "2027-02-27 00:00 +0000, 2028-02-28 00:00 +0000"},
+		{"30 2 L * *", "Europe/Berlin", "2027-10-30 00:00 +0200", "2027-10-31 02:30 +0200, 2027-11-30 02:30 +0100"},
 		// A skipped time fires at the end of the gap, and a repeated time the first time.
 		{"15,30 2 * * *", "Europe/Berlin", "2027-03-28 00:00 +0100", "2027-03-28 03:00 +0200, 2027-03-29 02:15 +0200"},
 		{"30 2 * * *", "Europe/Berlin", "2027-10-31 00:00 +0200", "2027-10-31 02:30 +0200, 2027-11-01 02:30 +0100"},
@@ -50,6 +55,7 @@ func TestNext(t *testing.T) {
 			got = append(got, time.Unix(next, 0).In(table.Zone()).Format(layout))
 		}
 		require.Equal(t, c.want, strings.Join(got, ", "), c.cron)
+		require.Equal(t, regexp.MustCompile(`(?i)\bL\b`).MatchString(c.cron), timetable.HasLastDay(c.cron), c.cron)
 	}
 }
 
@@ -67,7 +73,7 @@ func TestRefusals(t *testing.T) {
 		{"0 0 * * mo", 0, "", "character 9, the day of week"},
 		{", 0 * * *", 0, "", "character 1, the minute"},
 		{"*/90 * * * *", 0, "", "character 1, the minute"},
-		{"0 0 L * *", 0, "", "character 5, the day of month"},
+		{"0 0 LW * *", 0, "", "character 5, the day of month"},
 		{"0 0 0 * * *", 0, "", "6 fields: write five"},
 		{" ", 0, "", "0 fields"},
 		{"0 0 30 feb *", 0, "", "never fires"},
@@ -150,7 +156,7 @@ func TestDailyTimesInEveryZone(t *testing.T) {
 
 // FuzzNew: an expression is refused, or its times rise.
 func FuzzNew(f *testing.F) {
-	for _, seed := range []string{"@daily", "*/5 1-3,22-2 ? jan-march 5-7", "\xff * * * İ", "0 0 31 2,4 *"} {
+	for _, seed := range []string{"@daily", "*/5 1-3,22-2 ? jan-march 5-7", "\xff * * * İ", "0 0 31 2,4 *", "0 0 1,L * *"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, expression string) {

@@ -50,7 +50,7 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 		}
 		return level, PublishFieldsOf(level)
 	case *tierqv1.PutScheduleRequest:
-		return queue.LevelLimits, "schedules"
+		return LevelOfSchedule(m.GetSpec().GetCron())
 	case *tierqv1.ReleaseRequest:
 		if m.GetDelayMs() != 0 || m.GetHold() != "" {
 			return queue.LevelLimits, "delay_ms and hold of a release"

@@ -35,3 +35,13 @@ func TestOlderHostGetsNothingThatItWouldDrop(t *testing.T) {
 		require.NoError(t, levels.mayAsk(unheard, m))
 	}
 }
+
+func TestTheLastDayOfAMonthIsNotForwardedToAnOlderHost(t *testing.T) {
+	levels := LevelFunc(func(level uint64) (uint32, bool) { return uint32(level), true })
+	put := func(cron string) proto.Message {
+		return &tierqv1.PutScheduleRequest{Spec: &tierqv1.ScheduleSpec{Cron: cron}}
+	}
+	require.ErrorContains(t, levels.mayAsk(queue.LevelLimits, put("0 0 L * *")), "with L need format level 8")
+	require.NoError(t, levels.mayAsk(queue.LevelKeep, put("0 0 L * *")))
+	require.NoError(t, levels.mayAsk(queue.LevelLimits, put("0 0 1 jul *")))
+}

@@ -51,6 +51,7 @@ func (s scheduleService) PutSchedule(ctx context.Context,
 	if err = cmp.Or(validName("name", m.GetName()), err); err != nil {
 		return nil, err
 	}
+	m.Spec = m.Spec.Canonical() // The call may be forwarded to a host that reads no other spelling.
 	return route.One(ctx, s.router, m, func() (*tierqv1.PutScheduleResponse, error) {
 		return s.schedules.PutSchedule(ctx, m.GetQueue(), m.GetName(), spec)
 	})

@@ -12,10 +12,10 @@ func ScheduleSpecOf(m *tierqv1.ScheduleSpec) (queue.ScheduleSpec, error) {
 	refuse := func(format string, args ...any) (queue.ScheduleSpec, error) {
 		return queue.ScheduleSpec{}, code.New(code.InvalidArgument, format, args...)
 	}
-	if _, err := timetable.New(m.GetCron(), m.GetEveryMs(), m.GetZone()); err != nil {
+	m = m.Canonical()
+	if _, err := timetable.New(m.Cron, m.EveryMs, m.Zone); err != nil {
 		return refuse("%v", err)
 	}
-	m = m.Canonical()
 	s := queue.ScheduleSpec{
 		Timing: queue.Timing{Cron: m.Cron, Zone: m.Zone, EverySeconds: m.EveryMs / 1000},
 		Missed: queue.Missed(clampEnum(int32(m.Missed))), SkipIfPending: m.SkipIfPending, Paused: m.Paused,
@@ -45,6 +45,15 @@ func ScheduleSpecOf(m *tierqv1.ScheduleSpec) (queue.ScheduleSpec, error) {
 			s.Bytes(), queue.MaxScheduleBytes)
 	}
 	return s, nil
+}
+
+// LevelOfSchedule returns the format level that a partition needs for a cron expression, and names the cause in the
+// plural. Apply reads no expression, but any host of the partition may lead and must then work out the times.
+func LevelOfSchedule(cron string) (level uint32, what string) {
+	if timetable.HasLastDay(cron) {
+		return queue.LevelKeep, "cron: expressions with L"
+	}
+	return queue.LevelLimits, "schedules"
 }
 
 // ProtoSchedule returns what a partition has stored of a schedule, as the API has it.

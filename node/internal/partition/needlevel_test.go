@@ -34,6 +34,15 @@ func TestOptionsOfDispatchNeedNewHosts(t *testing.T) {
 	require.EqualValues(t, queue.LevelDispatch, m.Meta().FormatLevel)
 }
 
+func TestTheLastDayOfAMonthNeedsNewHosts(t *testing.T) {
+	p, m := oldLevelPartition(t, &fakeFleet{older: 2, olderKnows: queue.LevelLimits})
+	s, err := p.Schedule("s")
+	require.NoError(t, err)
+	_, err = s.store(t.Context(), queue.ScheduleSpec{Timing: queue.Timing{Cron: "0 0 L * *", Zone: "UTC"}}, true)
+	require.ErrorContains(t, err, "expressions with L need format level 8, which host 2 cannot apply")
+	require.Empty(t, m.Log)
+}
+
 // reportsAt is a fleet whose host 2 first reports at a time.
 type reportsAt struct {
 	*fakeFleet

@@ -94,7 +94,8 @@ func (s Schedule) Delete(ctx context.Context) error {
 }
 
 func (s Schedule) store(ctx context.Context, spec queue.ScheduleSpec, restart bool) (*tierqv1.Schedule, error) {
-	if err := s.p.needLevel(ctx, queue.LevelLimits, "schedules"); err != nil {
+	level, what := api.LevelOfSchedule(spec.Cron)
+	if err := s.p.needLevel(ctx, level, what); err != nil {
 		return nil, err
 	}
 	if err := s.propose(ctx, &spec, restart); err != nil {

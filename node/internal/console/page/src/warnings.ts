@@ -28,7 +28,7 @@ const fixedZones = new Map([['EST', 'America/New_York'], ['MST', 'America/Denver
 
 export function scheduleWarnings({zone, everyMs}: {zone: string; everyMs: bigint}): string[] {
   const [meant, offset] = [fixedZones.get(zone), /^Etc\/GMT([+-])(\d+)$/.exec(zone)];
-  if (everyMs > 0 && zone !== '' && zone !== 'UTC') {
+  if (everyMs > 0 && zone !== '' && zone.toUpperCase() !== 'UTC') {
     return [`An interval counts from midnight UTC, whatever the zone: for a time of day in ${zone} use Cron.`];
   }
   if (meant) return [`The zone ${zone} has no daylight saving time: did you mean ${meant}?`];
