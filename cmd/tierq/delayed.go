@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -78,7 +79,7 @@ func delayedArgs(args []string, due string) (address, expected uint64, err error
 	if address, err = parseAddress(args[1]); err != nil || due == "" {
 		return address, 0, err
 	}
-	at, err := time.Parse(time.RFC3339, due)
+	at, err := notation.ParseTime(due)
 	if err != nil || at.UnixMilli() <= 0 {
 		return 0, 0, usagef("--due %q: it is a time as %s prints it",
 			due, advice.Command("tierq delayed list %s --json", args[0]))

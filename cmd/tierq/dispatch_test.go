@@ -25,7 +25,7 @@ func testLimitsOnTheCommandLine(t *testing.T) {
 	require.Contains(t, typed("group configure q w --lease 1m --json", ""), both+"3")
 	require.Contains(t, typed("group create q w --rate 5/1s", ""), "`tierq group configure q w --rate 5/1s`")
 	for flag, fix := range map[string]string{
-		"--rate 100": "such as 100/1s", "--rate 0/1s": "a count from 1", "--rate 1/2d": "a period from 1ms to 1d",
+		"--rate 100": "such as 100/1s", "--rate 0/1s": "a count above 0", "--rate 1/2d": "a period from 1ms to 1d",
 		"--rate-per-key 1/1s:x": "a burst from 1", "--rate 1/5": "with its unit",
 		"--max-in-flight-per-key 20000000": "--max-in-flight-per-key 20000000 is not in",
 	} {

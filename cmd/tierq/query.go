@@ -78,14 +78,9 @@ func parsePast(flag, text string) (uint64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	at, err := time.Parse(time.RFC3339, text)
+	at, err := notation.ParsePast(text, time.Now())
 	if err != nil {
-		ago, err := notation.ParseDuration(text)
-		if err != nil || ago < 0 {
-			return 0, usagef("--%s %.80q: it is a time such as 2030-01-02T15:04:05Z, or how long ago, such as 2h",
-				flag, text)
-		}
-		at = time.Now().Add(-ago)
+		return 0, usagef("--%s %v", flag, err)
 	}
 	return uint64(max(at.UnixMilli(), 1)), nil
 }

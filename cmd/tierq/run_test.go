@@ -157,7 +157,7 @@ func testExitCodes(t *testing.T) {
 		{"send q x --lines", exitUsage, "cannot be combined"},
 		{"send q x --header novalue", exitUsage, "name=value"},
 		{"send q x --delay -1s", exitUsage, "cannot be negative"},
-		{"send q x --due tomorrow", exitUsage, "a time with a zone"},
+		{"send q x --due tomorrow", exitUsage, `--due "tomorrow" is not a time`},
 		{"send q x --due 2030-01-02T15:04:05Z --delay 1s", exitUsage, "cannot be combined"},
 		{"send q --lines --batch 9000", exitUsage, "1 to 8192"},
 		{"receive q --output xml", exitUsage, "body or json"},

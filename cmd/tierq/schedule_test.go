@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +50,40 @@ func testFiltersOnTheCommandLine(t *testing.T) {
 	without := typed("export", "")
 	require.NotContains(t, without, "type=b")
 	requireApplied(t, typed, with, without, with)
+}
+
+func TestOrdinarySpellingsLeaveNoDifference(t *testing.T) {
+	fleettest.Run(t, testOrdinarySpellingsLeaveNoDifference)
+}
+
+func testOrdinarySpellingsLeaveNoDifference(t *testing.T) {
+	typed, _ := onATerminal(t, nodetest.New(t))
+	const file = `
+queues:
+- name: q
+  labels: {team: mail}
+  groups: {name: g, rate: 0.5/s, start: 'time:1999-12-31 09:00'}
+  schedules:
+  - {name: a, cron: '*/60 * * * *', zone: utc, headers: {kind: x, x-trace: 1}}
+  - {name: b, cron: '0 */24 * * *', zone: america/new_york, headers: {name: kind, value: x}}
+  - {name: c, cron: '0 0 L * *', ttl: 1y}
+`
+	path := filepath.Join(t.TempDir(), "queues.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(file), 0o600))
+	typed("apply -f "+path, "")
+	require.Contains(t, typed("apply -f "+path, ""), "0 created, 0 changed")
+	exported := typed("export", "")
+	for _, want := range []string{
+		"rate: 1/2s", "{name: team, value: mail}", "cron: 0 * * * *", "{name: x-trace, value: ", "cron: 0 0 * * *",
+		"zone: America/New_York", "cron: 0 0 L * *", "ttl: 365d",
+	} {
+		require.Contains(t, exported, want)
+	}
+	require.Equal(t, 2, strings.Count(exported, "{name: kind, value: x}"))
+	require.Regexp(t, `\nc +0 0 L \* \* +UTC +active +2040-03-31T00:00:00Z +2040-04-30T`, typed("schedule list q", ""))
+	require.NotContains(t, typed("schedule put q d --every 1h --zone utc", ""), "warning")
+	typed("send q x --due 2040-03-02T09:00+01", "")
+	require.Contains(t, typed("delayed list q", ""), "2040-03-02T08:00:00Z")
 }
 
 func TestSchedulesOnTheCommandLine(t *testing.T) { fleettest.Run(t, testSchedulesOnTheCommandLine) }

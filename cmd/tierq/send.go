@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -121,8 +122,8 @@ func (f *sendFlags) message() (client.Message, error) {
 	}
 	if f.due != "" {
 		var err error
-		if m.Due, err = time.Parse(time.RFC3339, f.due); err != nil {
-			return m, usagef("--due %q: it is a time with a zone, such as 2030-01-02T16:04:05+01:00", f.due)
+		if m.Due, err = notation.ParseTime(f.due); err != nil {
+			return m, usagef("--due %v", err)
 		}
 		if f.delay != 0 {
 			return m, usagef("--delay and --due cannot be combined")

@@ -47,13 +47,9 @@ func (f *termFlags) apply(c *cobra.Command, t *tierqv1.Token) error {
 }
 
 func parseExpiry(text string, now time.Time) (unixMs uint64, _ error) {
-	at, err := time.Parse(time.RFC3339, text)
+	at, err := notation.ParseFuture(text, now)
 	if err != nil {
-		life, err := notation.ParseDuration(text)
-		if err != nil {
-			return 0, usagef("--expires %.80q: say how long, such as 90d, or a time such as 2030-01-02T15:04:05Z", text)
-		}
-		at = now.Add(life)
+		return 0, usagef("--expires %v", err)
 	}
 	if life := at.Sub(now); life < time.Second || life > maxTokenDays*24*time.Hour {
 		return 0, usagef("--expires %.80q: choose 1s to %dd from now, or leave the flag out for a token without an end",

@@ -18,7 +18,7 @@ type withUnits struct {
 	plain func(string) (string, error)
 }
 
-// acceptUnits wraps the value of a duration or integer flag. An integer is a size if the flag's name says so.
+// acceptUnits wraps the value of a duration or integer flag. The flag's name says what an integer counts.
 func acceptUnits(f *pflag.Flag) {
 	if _, done := f.Value.(withUnits); done {
 		return
@@ -28,10 +28,8 @@ func acceptUnits(f *pflag.Flag) {
 		f.Value = withUnits{f.Value, plainDuration}
 	case !strings.HasPrefix(kind, "int") && !strings.HasPrefix(kind, "uint"):
 		return
-	case strings.Contains(f.Name, "bytes") || strings.Contains(f.Name, "size"):
-		f.Value = withUnits{f.Value, plainNumber(notation.ParseSize)}
 	default:
-		f.Value = withUnits{f.Value, plainNumber(notation.ParseCount)}
+		f.Value = withUnits{f.Value, plainNumber(f.Name)}
 	}
 	if f.DefValue == "0s" {
 		f.DefValue = "0" // The help leaves a zero default out, but pflag knows "0s" only for its own type.
@@ -43,9 +41,9 @@ func plainDuration(text string) (string, error) {
 	return d.String(), err
 }
 
-func plainNumber(parse func(string) (uint64, error)) func(string) (string, error) {
+func plainNumber(flag string) func(string) (string, error) {
 	return func(text string) (string, error) {
-		n, err := parse(text)
+		n, err := notation.ParseNumber(flag, text)
 		return strconv.FormatUint(n, 10), err
 	}
 }

@@ -81,6 +81,9 @@ func TestParseNamesKeyLineAndFix(t *testing.T) {
 		queue("labels: {value: v}"):                   "queues[0].labels[0]: the name is missing",
 		queue("labels: [{name: a}, {name: a}]"):       `queues[0].labels[1].name: "a" is already defined`,
 		queue("labels: {name: sqs.purged, value: 1}"): "the hosts write sqs.purged: remove the label",
+		queue("labels: {name: a, vlaue: b}"):          `unknown key "vlaue"`,
+		queue("labels: {a: 1, a: 2}"):                 `queues[0].labels[1]: "a" is already defined at line 2`,
+		queue("labels: {a: [1]}"):                     "queues[0].labels[0].value: write one value",
 
 		queue("labels: {name: a, value: " + strings.Repeat("v", 8193) + "}"): `labels[0]: the value of "a": use at most`,
 
@@ -95,7 +98,10 @@ func TestParseNamesKeyLineAndFix(t *testing.T) {
 		queue("groups: [{name: g}, {name: g}]"): `queues[0].groups[1].name: "g" is already defined`,
 		queue("groups: {name: $other}"):         "names are",
 
-		group("start: first"):              `line 3: queues[0].groups[0].start: "first": it is earliest`,
+		group("start: first"):              `line 3: queues[0].groups[0].start: "first": write earliest`,
+		group("start: 'time:1/2/2030'"):    "may begin with the day or the month",
+		group("start: 'time:1969-12-31'"):  "write a time after 1970",
+		group("rate: '1,5/s'"):             `groups[0].rate: "1,5/s" has a comma`,
 		group("jitter: 0.1"):               "write percent, such as 10% or 0.5%",
 		group("backoff_factor: 1.0001"):    "at most three decimals",
 		group("lease: '${TIERQ_NOT_SET}'"): "the variable TIERQ_NOT_SET is not set",
@@ -109,6 +115,7 @@ func TestParseNamesKeyLineAndFix(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("queues: {name: q, mode: log, retain_age: 1w, max_bytes: 1.5GB, groups: " +
 		"{name: '0', jitter: 2.5%, backoff_factor: 1.25, delays: [0, 1500ms], dead_letter_queue: 'null'}}"))
+	f.Add([]byte("queues: {name: q, labels: {a: &v b, x-c: *v}, groups: {name: g, rate: 0.5/s}}"))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		file, err := Parse(raw)
 		if err != nil || len(file.doc.Queues) == 0 || len(file.doc.Queues[0].Groups) == 0 {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -24,11 +24,16 @@ func ParseStart(s string) (*tierqv1.Start, error) {
 			return &tierqv1.Start{At: at, Address: n}, nil
 		}
 	case "time":
-		if t, err := time.Parse(time.RFC3339, value); err == nil && t.UnixMilli() > 0 {
-			return &tierqv1.Start{At: at, UnixMs: uint64(t.UnixMilli())}, nil
+		t, err := notation.ParseTime(value)
+		if err != nil {
+			return nil, err
 		}
+		if t.UnixMilli() <= 0 {
+			return nil, fmt.Errorf("%.80q: write a time after 1970, or earliest", s)
+		}
+		return &tierqv1.Start{At: at, UnixMs: uint64(t.UnixMilli())}, nil
 	}
-	return nil, fmt.Errorf("%.80q: it is earliest, latest, address:N, or time:2006-01-02T15:04:05Z", s)
+	return nil, fmt.Errorf("%.80q: write earliest, latest, address:N, or time:2030-01-02T15:04:05Z", s)
 }
 
 // earliestFirst orders groups by their start. A work queue removes the messages that none of its groups wants, so a

@@ -89,10 +89,11 @@ func (o *Option) parse(text string) (any, error) {
 	}
 	switch {
 	case o.Unit == Rate:
-		rate, err := parseRate(text)
-		if rate == nil {
+		r, err := notation.ParseRate(text)
+		if r.Count == 0 {
 			return nil, err
 		}
+		rate := &tierqv1.Rate{Count: r.Count, PeriodMs: uint64(r.Period.Milliseconds()), Burst: r.Burst}
 		return rate.ProtoReflect(), nil
 	case o.Unit == Factor && factorPattern.MatchString(text):
 		return thousandths(1000), nil

@@ -123,7 +123,7 @@ func TestPlainRefusesBadInputByName(t *testing.T) {
 		{"q/messages?key=100%", "", "percent-encode"},
 		{"q/messages?key=a;delay=1h", "", "percent-encode"},
 		{"q/messages?delay=5", "", "delay: write a duration with its unit"},
-		{"q/messages?due=2030-01-02T15:04:05", "", "due: write a time with its zone"},
+		{"q/messages?due=01/02/2030", "", `due: \"01/02/2030\" may begin with the day or the month`},
 		{"q/messages?due=2030-01-02T15:04:05Z&delay=1s", "", "delay and due exclude each other"},
 		{"q/messages?ttl=4000d", "", `"ttl, in ms: 345600000000 is more than ten years`},
 		{"q/messages?key=" + strings.Repeat("k", 256), "", `"key: 256 bytes, at most 255`},

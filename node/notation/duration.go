@@ -1,6 +1,7 @@
 package notation
 
 import (
+	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
@@ -9,7 +10,7 @@ import (
 	"github.com/xhit/go-str2duration/v2"
 )
 
-// durationUnits maps the units that people type, in lower case, to those of str2duration.
+// durationUnits maps the units that people type, in lower case, to those of str2duration, which lacks only "y".
 var durationUnits = map[string]string{
 	"ns": "ns", "us": "us", "µs": "us", "μs": "us", "ms": "ms",
 	"s": "s", "sec": "s", "secs": "s", "second": "s", "seconds": "s",
@@ -17,15 +18,19 @@ var durationUnits = map[string]string{
 	"h": "h", "hr": "h", "hrs": "h", "hour": "h", "hours": "h",
 	"d": "d", "day": "d", "days": "d",
 	"w": "w", "week": "w", "weeks": "w",
+	"y": "y", "yr": "y", "yrs": "y", "year": "y", "years": "y",
 }
 
-var durationPart = regexp.MustCompile(`^ *(\d+(?:\.\d*)?|\.\d+) *(\pL*)`)
+var (
+	durationPart = regexp.MustCompile(`^ *(\d+(?:\.\d*)?|\.\d+) *(\pL*)`)
+	monthUnit    = regexp.MustCompile(`(?i)^(mos?|months?)$`)
+)
 
 const durationForms = "write a number and its unit, such as 500ms, 30s, 5m, 1h30m, 7d or 2w"
 
-// ParseDuration reads a duration such as "90s", "5min", "1d12h" or "2 weeks". A day has 24 hours, and units may be in
-// either case. It refuses "M", which may mean months, and a number without a unit other than 0. A sign is allowed: the
-// caller decides about negative values.
+// ParseDuration reads a duration such as "90s", "5min", "1d12h" or "2 weeks". A day has 24 hours, a year 365 days,
+// and units may be in either case. It refuses months, "M", which may mean months, and a number without a unit other
+// than 0. A sign is allowed: the caller decides about negative values.
 func ParseDuration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
@@ -64,8 +69,15 @@ func shortDuration(text string) (string, error) {
 			return "", refuse(text, "may mean minutes or months: write %sm for minutes, or days such as 30d", number)
 		case part[2] == "" && rest == "":
 			return "", refuse(text, "lacks a unit: write %[1]ss, %[1]sm, %[1]sh or %[1]sd", number)
+		case part[2] == "" && rest[0] == ',':
+			return "", refuse(text, "has a comma that may mean two things: write 1.5s for a fraction, or 1500s")
+		case monthUnit.MatchString(part[2]):
+			return "", refuse(text, "counts months, which differ in length: write days, such as 30d")
 		case !known:
 			return "", refuse(text, "is not a duration: %s", durationForms)
+		case unit == "y":
+			years, _ := new(big.Rat).SetString(number) // durationPart has checked the number.
+			part[1], unit = years.Mul(years, big.NewRat(365, 1)).FloatString(len(number)), "d"
 		}
 		short.WriteString(part[1] + unit)
 	}

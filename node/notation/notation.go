@@ -1,5 +1,6 @@
-// Package notation reads durations, sizes, counts, text files and tokens as people write them. Flags, the host's YAML
-// and the plain HTTP routes share it, so a value is spelled the same everywhere.
+// Package notation reads durations, sizes, counts, rates, times, text files and tokens as people write them. Flags,
+// YAML files and the plain HTTP routes share it, so a value is spelled the same everywhere. The console has a parser of
+// its own, and testdata/cases.json tests both. docs/reference/notation.md describes the notation.
 //
 // Whatever time.ParseDuration and strconv.ParseUint with base 0 accept keeps its value. Text that may mean two things
 // is refused. An error says how to write the value; the caller adds the flag, key or file.
@@ -12,7 +13,7 @@ import (
 	"fmt"
 )
 
-// maxValueBytes bounds a duration, size or count in any notation but Go's own.
+// maxValueBytes bounds a duration, size, count or time in any notation but Go's own.
 const maxValueBytes = 256
 
 // ErrRange is wrapped by the error for a value that is well written but too large for its type.

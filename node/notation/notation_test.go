@@ -2,8 +2,8 @@ package notation
 
 import (
 	"bufio"
+	"fmt"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,21 +17,6 @@ import (
 )
 
 const day = 24 * time.Hour
-
-var durations = map[string]time.Duration{
-	"0": 0, " 0 ": 0, "168h": 7 * day, "-1.5h": -90 * time.Minute, "1d": day, "2w": 14 * day, "5min": 5 * time.Minute,
-	"30S": 30 * time.Second, "1d12h": 36 * time.Hour, "1.5 Days": 36 * time.Hour, "1h 30m": 90 * time.Minute,
-	"-1d": -day, "0.1d": 144 * time.Minute, "10MS": 10 * time.Millisecond, "106751d": 106751 * day,
-}
-
-var sizes = map[string]uint64{
-	"0": 0, "0GB": 0, "1_000_000": 1e6, "0x10": 16, "0x1B": 27, "010": 8, "010kB": 10_000, "1GB": 1e9, "1GiB": 1 << 30,
-	"1 GB": 1e9, "1gb": 1e9, "512Mi": 512 << 20, "1.5GiB": 3 << 29, "1,000,000": 1e6, "1e6": 1e6, "100 bytes": 100,
-	"1,024B": 1024, "1.1KiB": 1126, "4.35MB": 4_350_000, ".5kB": 500, "9007199254740993B": 1<<53 + 1,
-	"18446744073709551615": math.MaxUint64,
-}
-
-var counts = map[string]uint64{"0": 0, "1e6": 1e6, "2.5E3": 2500, "1,000": 1000, "1_000": 1000, "0x10": 16, "09": 9}
 
 func accepts[T any](t *testing.T, parse func(string) (T, error), cases map[string]T) {
 	for text, want := range cases {
@@ -48,41 +33,44 @@ func refuses[T any](t *testing.T, parse func(string) (T, error), cases map[strin
 	}
 }
 
-func TestDurations(t *testing.T) {
-	accepts(t, ParseDuration, durations)
+// The console has no use for these values, and takes an empty field for 0. The other cases are in cases_test.go.
+func TestValuesThatOnlyGoReads(t *testing.T) {
+	accepts(t, ParseDuration, map[string]time.Duration{"-1.5h": -90 * time.Minute, "-1d": -day, "1ns": 1})
 	refuses(t, ParseDuration, map[string]string{
-		"1M": "write 1m for minutes", "30": "write 30s, 30m", "1h30": "lacks a unit", "": "such as", "-": "such as",
-		"1y": "7d", "1,5s": "such as", "1e3s": "such as", "5s\n": "such as", "106752d": "at most 106751d",
-		strings.Repeat("1d", 200): "such as",
+		"": "such as", "1M": "write 1m for minutes", "30": "write 30s, 30m", strings.Repeat("1d", 200): "such as",
 	})
-	require.Equal(t, "30d", FormatDuration(30*day))
-	require.Equal(t, "-1d12h", FormatDuration(-36*time.Hour))
+	accepts(t, ParseSize, map[string]uint64{"010": 8})
+	refuses(t, ParseSize, map[string]string{"": "such as", "1,5GB": "write 1.5GB"})
 }
 
-func TestSizes(t *testing.T) {
-	accepts(t, ParseSize, sizes)
-	refuses(t, ParseSize, map[string]string{
-		"1.5": "whole number of bytes", "1.5B": "whole number of bytes", "1.000": "whole number of bytes",
-		"1,5": "whole number of bytes", "1,5GB": "write 1.5GB", "1,500GB": "write 1.5GB", "-1GB": "such as",
-		"1.2.3GB": "such as", "": "such as", "GB": "such as", "1Gbit": "unknown unit", "0.0001kB": "less than a byte",
-		"16EiB": "too large", "18446744073709551616": "too large",
-	})
+func TestFormats(t *testing.T) {
+	require.Equal(t, "30d", FormatDuration(30*day))
+	require.Equal(t, "-1d12h", FormatDuration(-36*time.Hour))
 	require.Equal(t, "1MiB", FormatSize(1<<20))
 	require.Equal(t, "10GB", FormatSize(1e10))
 }
 
-func TestCounts(t *testing.T) {
-	accepts(t, ParseCount, counts)
-	refuses(t, ParseCount, map[string]string{
-		"1.5": "whole", "1.000": "whole", "1,5": "whole", "-1": "whole", "1e-3": "whole", "1.25e1": "whole",
-		"1GB": "whole", "1e999999999": "whole", "1e20": "too large",
+func TestTheNameSaysWhatANumberCounts(t *testing.T) {
+	named := func(pair string) (uint64, error) {
+		name, text, _ := strings.Cut(pair, "=")
+		return ParseNumber(name, text)
+	}
+	accepts(t, named, map[string]uint64{
+		"max-bytes=1kB": 1000, "size=1KiB": 1024, "bytes_per_second=1MB/s": 1e6, "publish_rate=60/min": 1, "max=1e3": 1000,
 	})
+	refuses(t, named, map[string]string{"max=1kB": "not a count", "max=1/s": "not a count", "size=1/s": "not a size"})
+}
+
+func TestATimeWithoutAZoneIgnoresTheMachine(t *testing.T) {
+	defer func(was *time.Location) { time.Local = was }(time.Local)
+	time.Local = time.FixedZone("east", 3600)
+	at, err := ParseFuture("2027-01-01 09:00", time.Now())
+	require.NoError(t, err)
+	require.Equal(t, "2027-01-01T09:00:00Z", at.UTC().Format(time.RFC3339))
 }
 
 func FuzzDuration(f *testing.F) {
-	for text := range durations {
-		f.Add(text)
-	}
+	seed(f, "durations")
 	f.Fuzz(func(t *testing.T, text string) {
 		got, err := ParseDuration(text)
 		if want, goErr := time.ParseDuration(text); goErr == nil {
@@ -94,9 +82,7 @@ func FuzzDuration(f *testing.F) {
 }
 
 func FuzzNumbers(f *testing.F) {
-	for text := range sizes {
-		f.Add(text)
-	}
+	seed(f, "sizes")
 	f.Fuzz(func(t *testing.T, text string) {
 		if want, err := strconv.ParseUint(text, 0, 64); err == nil {
 			accepts(t, ParseCount, map[string]uint64{text: want})
@@ -106,6 +92,39 @@ func FuzzNumbers(f *testing.F) {
 		}
 		size, _ := ParseSize(text)
 		accepts(t, ParseSize, map[string]uint64{FormatSize(size): size})
+	})
+}
+
+func FuzzRate(f *testing.F) {
+	seed(f, "rates")
+	f.Fuzz(func(t *testing.T, text string) {
+		perSecond, notWhole := ParsePerSecond(text)
+		r, err := ParseRate(text)
+		if err != nil || r == (Rate{}) {
+			return
+		}
+		again := strings.TrimSuffix(fmt.Sprintf("%d/%v:%d", r.Count, r.Period, r.Burst), ":0")
+		accepts(t, ParseRate, map[string]Rate{again: r})
+		if notWhole == nil {
+			require.Equal(t, time.Duration(r.Count)*time.Second, time.Duration(perSecond)*r.Period)
+		}
+	})
+}
+
+func FuzzTime(f *testing.F) {
+	seed(f, "times", "past")
+	f.Fuzz(func(t *testing.T, text string) {
+		now := time.Unix(1_800_000_000, 0)
+		past, pastErr := ParsePast(text, now)
+		at, err := ParseTime(text)
+		if want, goErr := time.Parse(time.RFC3339, text); goErr == nil {
+			require.True(t, err == nil && want.Equal(at))
+		}
+		if err == nil {
+			require.True(t, pastErr == nil && past.Equal(at))
+		} else if ago, err := ParseDuration(text); err == nil && ago >= 0 {
+			require.True(t, pastErr == nil && past.Equal(now.Add(-ago)))
+		}
 	})
 }
 

@@ -67,6 +67,22 @@ func ParseSize(text string) (uint64, error) {
 	return fit(text, n)
 }
 
+// ParseNumber reads the value of an integer flag or key, whose name says what the value counts. A name with "bytes" or
+// "size" takes a size, which may end in "/s" if the name ends in "second". A name that ends in "rate" takes a number a
+// second. Any other name takes a count.
+func ParseNumber(name, text string) (uint64, error) {
+	if strings.HasSuffix(name, "second") {
+		text = strings.TrimSuffix(text, "/s")
+	}
+	switch {
+	case strings.Contains(name, "bytes") || strings.Contains(name, "size"):
+		return ParseSize(text)
+	case strings.HasSuffix(name, "rate"):
+		return ParsePerSecond(text)
+	}
+	return ParseCount(text)
+}
+
 // wholeNumber returns nil unless text is a whole number without a unit.
 func wholeNumber(text string) *big.Int {
 	n, err := strconv.ParseUint(text, 0, 64)

@@ -54,6 +54,8 @@ func (d *decoder) read(n *yaml.Node, key string, line int, out reflect.Value) {
 		if d.places[key].null {
 			out.SetZero()
 		}
+	case kind == reflect.Slice && isPairs(n, out):
+		d.pairs(n, key, out)
 	case kind == reflect.Slice:
 		d.list(n, key, out)
 	case kind == reflect.Struct && n.Kind == yaml.MappingNode:

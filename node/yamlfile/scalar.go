@@ -71,12 +71,10 @@ func (d *decoder) yamlNumber(n *yaml.Node, key string, out reflect.Value) bool {
 	return true
 }
 
-func isSize(key string) bool {
-	return strings.Contains(key[strings.LastIndexByte(key, '.')+1:], "bytes")
-}
+func lastName(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
 func unitHint(key string) string {
-	if isSize(key) {
+	if strings.Contains(lastName(key), "bytes") {
 		return ", or add a unit as in 1.5GiB"
 	}
 	return ""
@@ -110,14 +108,11 @@ func set(out reflect.Value, key, text string) error {
 }
 
 func setInteger(out reflect.Value, key, text string) error {
-	parse, most := notation.ParseCount, uint64(math.MaxUint64)>>(64-out.Type().Bits())
-	if isSize(key) {
-		parse = notation.ParseSize
-	}
+	most := uint64(math.MaxUint64) >> (64 - out.Type().Bits())
 	if out.CanInt() {
 		most >>= 1
 	}
-	switch n, err := parse(text); {
+	switch n, err := notation.ParseNumber(lastName(key), text); {
 	case octal.MatchString(text):
 		return fmt.Errorf("%.40q %s", text, octalFix)
 	case errors.Is(err, notation.ErrRange) || n > most:

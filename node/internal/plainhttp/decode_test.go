@@ -24,7 +24,7 @@ func TestDurationsAsPeopleTypeThem(t *testing.T) {
 		require.True(t, ok, text)
 		require.Equal(t, want, got, text)
 	}
-	for _, text := range []string{"", "5", "s", "-5s", "1h30", "1,5s", "1M", "1y", "1e3s", "PT5S", "5s\n"} {
+	for _, text := range []string{"", "5", "s", "-5s", "1h30", "1,5s", "1M", "1mo", "1e3s", "PT5S", "5s\n"} {
 		_, ok := parseMillis(text)
 		require.False(t, ok, text)
 	}

@@ -4,12 +4,14 @@ import (
 	"maps"
 	"math"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -111,16 +113,18 @@ func (q *query) shortMillis(name string) *uint32 {
 	return new(uint32(*ms))
 }
 
+// lostPlus matches the offset of a time whose + was not encoded, and so has arrived as a blank.
+var lostPlus = regexp.MustCompile(`(:\d\d(?:[.,]\d+)?) +(\d\d(?::?\d\d)?)$`)
+
 // unixMillis returns a time in milliseconds since 1970, rounded up and at least 1, and 0 if the parameter is absent.
 func (q *query) unixMillis(name string) uint64 {
 	text := q.values.Get(name)
 	if text == "" {
 		return 0
 	}
-	// A + that is not encoded arrives as a blank.
-	at, err := time.Parse(time.RFC3339, strings.ReplaceAll(text, " ", "+"))
+	at, err := notation.ParseTime(lostPlus.ReplaceAllString(text, "$1+$2"))
 	if err != nil {
-		q.refuse("%s: write a time with its zone, such as 2030-01-02T15:04:05Z", name)
+		q.refuse("%s: %v", name, err)
 	}
 	return uint64(max(at.Add(time.Millisecond-1).UnixMilli(), 1))
 }

@@ -86,9 +86,9 @@ test('a body is shown exactly', () => {
 test('fields take durations and whole numbers, and name what is wrong', () => {
   for (const ms of [0n, 1n, 61_001n, 2_592_000_000n]) assert.equal(parseDuration('Delay', durationText(ms)), ms);
   assert.equal(parseDuration('Delay', ' 1d 30m'), 88_200_000n);
-  for (const bad of ['5', '-1s', '1.5h', 's', '999999d']) assert.throws(() => parseDuration('Due', bad), /Due: use/);
+  for (const bad of ['5', '-1s', '1,5h', 's', '999999d']) assert.throws(() => parseDuration('Due', bad), /Due: use/);
   assert.equal(parseCount('Bytes', '18,446,744,073,709,551,615'), 2n ** 64n - 1n);
-  for (const bad of ['-1', '1,5', '1e3', '0x10', '4294967296']) assert.throws(() => parseCount('N', bad, 32), /N: use/);
+  for (const bad of ['-1', '1,5', '1.5', '010', '4294967296']) assert.throws(() => parseCount('N', bad, 32), /N: use/);
 });
 
 test('figures are short, and a small one is not 0', () => {
@@ -112,7 +112,7 @@ test('a rate is read as the command line reads it', () => {
   for (const [typed, text] of rates) {
     assert.equal(rateText(parseRate('Rate', typed)), text);
   }
-  for (const typed of ['100', '0/1s', '1/2d', '1/1s:0', '2000000/1s', '1/1', '1.5/1s']) {
+  for (const typed of ['100', '0/1s', '1/2d', '1/1s:0', '2000000/1s', '1/1', '1,5/1s']) {
     assert.throws(() => parseRate('Rate', typed), /^Error: Rate: use/, typed);
   }
 });

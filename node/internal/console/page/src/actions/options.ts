@@ -1,6 +1,6 @@
 // The options of queues, groups and tenants. One table of options yields a form, a request and a command's flags.
 import type {Cli} from '../cli';
-import {durationText, parseCount, parseDuration} from '../parse';
+import {durationText, parseDuration, parseNumber} from '../parse';
 import type {Field, Values} from '../ui/dialog';
 
 export interface Option<T> extends Omit<Field, 'value'> {
@@ -16,19 +16,19 @@ type Extra = Pick<Option<unknown>, 'hint' | 'rare' | 'destroys'>;
 
 /** Returns the makers of options for the fields of T. */
 export function optionsOf<T>() {
-  const kind = <V>(format: (value: V) => string, parse: (label: string, text: string) => V) =>
+  const kind = <V>(format: (value: V) => string, parse: (label: string, text: string, name: string) => V) =>
     (key: Keys<T, V>, name: string, label: string, extra?: Extra): Option<T> => ({
       name, label, ...extra,
       get: from => format(from[key] as V),
       set: (into, text) => {
-        into[key] = parse(label, text) as T[typeof key];
+        into[key] = parse(label, text, name) as T[typeof key];
       },
     });
   const count = (value?: bigint | number) => String(value ?? 0);
   return {
     duration: kind<bigint>(durationText, parseDuration),
-    uint64: kind<bigint>(count, parseCount),
-    uint32: kind<number>(count, (label, text) => Number(parseCount(label, text, 32))),
+    uint64: kind<bigint>(count, parseNumber),
+    uint32: kind<number>(count, (label, text, name) => Number(parseNumber(label, text, name, 32))),
     text: kind<string>(String, (_, text) => text.trim()),
     /** The choices stand in the order of the enum's numbers. */
     choice: (key: Keys<T, number>, name: string, label: string, choices: string[], extra?: Extra): Option<T> => ({
