@@ -9,14 +9,14 @@ groups:
         for: 15s
         labels: {severity: page}
         annotations:
-          summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} has no leader: publishes wait, deliveries end."
+          summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} has no leader: publishes and deliveries have stopped."
           runbook_url: docs/operate/runbook.md#rb-4
       - alert: TierQReadOnly
         expr: count by (queue, partition) (tierq_quorum_state == 2) > 0
         for: 15s
         labels: {severity: page}
         annotations:
-          summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} is read-only: publishes are refused, deliveries go on."
+          summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} is read-only: publishes are refused, but deliveries continue."
           runbook_url: docs/operate/runbook.md#rb-1
       - alert: TierQQuorumSoft
         expr: count by (queue, partition) (tierq_quorum_state == 1) > 0
@@ -75,14 +75,14 @@ groups:
         for: 1m
         labels: {severity: warn}
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged on its disk: they are healed, or cannot be yet."
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged on its disk: they are being repaired, or wait for a repair."
           runbook_url: docs/operate/runbook.md#rb-2
       - alert: TierQCatchUpStuck
         expr: sum by (instance) (tierq_catchup_replicas{phase=~"waiting|proving|given_up"}) > 0
         for: 30m
         labels: {severity: warn}
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} wait to catch up, or for their proof."
+          summary: "{{ $value }} replicas of {{ $labels.instance }} wait to catch up, or to be verified."
           runbook_url: docs/operate/runbook.md#rb-1
       - alert: TierQColdCatchUpStuck
         expr: tierq_cold_replicas_behind > 0 and delta(tierq_cold_replicas_behind[5m]) >= 0
@@ -102,21 +102,21 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "No host hears of host {{ $labels.host }}."
+          summary: "No host can reach host {{ $labels.host }}."
           runbook_url: docs/operate/runbook.md#rb-3
       - alert: TierQWitnessSilent
         expr: max by (host) (tierq_host_heard{role="witness"}) == 0
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "No host hears of witness host {{ $labels.host }}: the next loss stops its queues."
+          summary: "No host can reach witness host {{ $labels.host }}: losing one more host stops its queues."
           runbook_url: docs/operate/runbook.md#rb-6
       - alert: TierQHostWithoutVote
         expr: max by (host) (tierq_host_reachable{port="raft"}) == 0 and max by (host) (tierq_host_heard) == 1
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "Host {{ $labels.host }} runs, but has no vote: check its raft port. The next loss stops its queues."
+          summary: "Host {{ $labels.host }} runs, but has no vote: check its raft port. One more loss stops its queues."
           runbook_url: docs/operate/runbook.md#rb-6
       - alert: TierQLinkCut
         expr: min by (host, port) (tierq_host_reachable and ignoring (port) tierq_host_heard == 1) == 0
@@ -145,7 +145,7 @@ groups:
         for: 15s
         labels: {severity: page}
         annotations:
-          summary: "The {{ $labels.cause }} of host {{ $labels.host }} is stalled: the host answers, and does no work."
+          summary: "The {{ $labels.cause }} of host {{ $labels.host }} is stalled: the host answers, but does no work."
           runbook_url: docs/operate/runbook.md#rb-23
       - alert: TierQHostSlow
         expr: max by (host, cause) (tierq_host_state{state="slow"}) == 1
@@ -165,7 +165,7 @@ groups:
         expr: min by (instance, use) (tierq_certificate_expiry_seconds) < 1209600
         labels: {severity: warn}
         annotations:
-          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
+          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook_url: docs/operate/runbook.md#rb-10
       - alert: TierQDiskLow
         expr: tierq_disk_low == 1
@@ -179,7 +179,7 @@ groups:
         for: 5m
         labels: {severity: warn}
         annotations:
-          summary: "One write or fsync of a hundred takes over 100 ms on {{ $labels.instance }}."
+          summary: "The P99 latency of writes or fsyncs is above 100 ms on {{ $labels.instance }}."
           runbook_url: docs/operate/runbook.md#rb-12
       - alert: TierQBacklogGrows
         expr: |
@@ -188,7 +188,7 @@ groups:
         for: 30m
         labels: {severity: warn}
         annotations:
-          summary: "Group {{ $labels.group }} of queue {{ $labels.queue }} falls behind."
+          summary: "Group {{ $labels.group }} of queue {{ $labels.queue }} is falling behind."
           runbook_url: docs/operate/runbook.md#rb-13
       - alert: TierQDeadLetters
         # The second half is for hosts of a version without the counter.
@@ -209,13 +209,13 @@ groups:
         expr: max by (queue, group) (tierq_outbox_parked_seconds) > 300
         labels: {severity: warn}
         annotations:
-          summary: "Dead letters of group {{ $labels.group }} of queue {{ $labels.queue }} cannot go on to their queue."
+          summary: "Dead letters of group {{ $labels.group }} of queue {{ $labels.queue }} cannot move to their DLQ."
           runbook_url: docs/operate/runbook.md#rb-14
       - alert: TierQGrowthStandsStill
         expr: max by (queue, phase) (tierq_queue_growing_seconds) > 300
         labels: {severity: warn}
         annotations:
-          summary: "Queue {{ $labels.queue }} has been growing for {{ $value | humanizeDuration }}, and is at {{ $labels.phase }}."
+          summary: "Adding partitions to {{ $labels.queue }} has taken {{ $value | humanizeDuration }}: phase {{ $labels.phase }}."
           runbook_url: docs/operate/runbook.md#rb-16
       - alert: TierQScheduleStuck
         expr: max by (queue) (tierq_schedule_stuck) > 0
@@ -250,7 +250,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "The store of {{ $labels.instance }} stalls: its replicas cannot apply."
+          summary: "The store of {{ $labels.instance }} stalls: its replicas cannot apply writes."
           runbook_url: docs/operate/runbook.md#rb-12
       - alert: TierQQueueFull
         expr: max by (queue, partition) (tierq_partition_fill_ratio) >= 0.9
@@ -290,5 +290,5 @@ groups:
         expr: tierq_trail_wait_seconds > 60 or increase(tierq_trail_lost_total[10m]) > 0
         labels: {severity: warn}
         annotations:
-          summary: "{{ $labels.instance }} cannot write the trail: admin acts are refused, or only in its log."
+          summary: "{{ $labels.instance }} cannot write the audit log: admin operations are refused or only logged."
           runbook_url: docs/operate/runbook.md#rb-22

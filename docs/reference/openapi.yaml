@@ -26,11 +26,11 @@ paths:
           schema: {type: string}
         - name: delay
           in: query
-          description: The time until the message is due; at most the queue's longest delay.
+          description: The time until the message is due; at most the queue's maximum delay.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: ttl
           in: query
-          description: The time to live from when the message is due. The default is the queue's.
+          description: The time to live (TTL), counted from when the message is due. The default is the queue's.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: dedup_id
           in: query
@@ -128,7 +128,7 @@ paths:
         - name: delay
           in: query
           description: >-
-            The pause before the next delivery; at most the queue's longest delay, or 12h if that is more. The default
+            The pause before the next delivery; at most the queue's maximum delay, or 12h if that is more. The default
             is the group's backoff.
           schema: {$ref: "#/components/schemas/Duration"}
         - $ref: "#/components/parameters/reason"
@@ -147,7 +147,7 @@ paths:
         - name: delay
           in: query
           description: >-
-            The pause before the next delivery; at most the queue's longest delay, or 12h if that is more. The default
+            The pause before the next delivery; at most the queue's maximum delay, or 12h if that is more. The default
             is none.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: hold
@@ -163,7 +163,7 @@ paths:
   /v1/queues/{queue}/reject:
     post:
       operationId: reject
-      summary: Make messages dead letters now.
+      summary: Move messages to the dead letters now.
       parameters:
         - $ref: "#/components/parameters/queue"
         - $ref: "#/components/parameters/group"
@@ -184,7 +184,7 @@ paths:
         - name: lease
           in: query
           required: true
-          description: Each lease ends so long from now, and at most 12h after its message was handed out.
+          description: Each lease ends this long from now, and at most 12h after its message was delivered.
           schema: {$ref: "#/components/schemas/Duration"}
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
@@ -196,7 +196,7 @@ components:
       type: http
       scheme: bearer
       description: >-
-        Needed with auth.required. A publish takes the role produce, and every other call the role consume.
+        Needed with auth.required. A publish needs the role produce, and every other call the role consume.
         An operator names a tenant with the header Tierq-Tenant.
   parameters:
     queue:
@@ -281,7 +281,7 @@ components:
         attempt: {type: integer, description: The first delivery is attempt 1.}
         lease_ms: {type: integer}
         published: {type: string, format: date-time}
-        last_failure: {type: string, description: Why the message has come again.}
+        last_failure: {type: string, description: Why the previous delivery failed.}
         priority: {type: integer, description: Absent for 0.}
     Header:
       type: object

@@ -24,12 +24,12 @@ const (
 type Tenant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 0: no bound.
+	// 0: no limit.
 	MaxQueues uint32 `protobuf:"varint,2,opt,name=max_queues,json=maxQueues,proto3" json:"max_queues,omitempty"`
-	// Messages a second through each host; 0: no bound.
+	// Messages a second through each host; 0: no limit.
 	PublishRate uint32 `protobuf:"varint,3,opt,name=publish_rate,json=publishRate,proto3" json:"publish_rate,omitempty"`
 	Queues      uint32 `protobuf:"varint,4,opt,name=queues,proto3" json:"queues,omitempty"`
-	// The bound of charged_bytes, kept within a second or so; 0: no bound.
+	// The limit of charged_bytes, enforced within about a second; 0: no limit.
 	MaxBytes uint64 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// The bodies, headers and keys that its queues store, as the host that answers has heard.
 	StoredBytes uint64 `protobuf:"varint,6,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
@@ -188,7 +188,7 @@ func (x *Tenant) GetStreams() *QuotaUse {
 type QuotaUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Used  uint32                 `protobuf:"varint,1,opt,name=used,proto3" json:"used,omitempty"`
-	// The quota in force, which may be a default; 0: no bound.
+	// The quota in force, which may be a default; 0: no limit.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -484,7 +484,7 @@ type Token struct {
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// produce, consume, admin, operator: for all queues of the tenant. A token has either roles or grants.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
-	// What it is for.
+	// A name that says what the token is for.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// The token also signs SQS requests. An operator's token cannot.
 	Sqs bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`

@@ -133,7 +133,7 @@ type CheckedReplica struct {
 	// equal, sound (the others are wrong), not_compared, wrong or different; empty until the round has a verdict.
 	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason  string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The fleet heals this wrong replica unasked.
+	// The fleet repairs this wrong replica automatically.
 	Heal bool `protobuf:"varint,5,opt,name=heal,proto3" json:"heal,omitempty"`
 	// The Merkle root in hex, which is another hash than ShardDigest's; empty if the replica gave none.
 	Root string `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"`
@@ -591,13 +591,13 @@ type ReplicaStanding struct {
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The log index at which the quarantine or the dispute began.
 	Index uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
-	// The fleet heals this quarantined replica unasked.
+	// The fleet repairs this quarantined replica automatically.
 	Heal bool `protobuf:"varint,6,opt,name=heal,proto3" json:"heal,omitempty"`
 	// Leadership and homes gather at this disputed replica.
 	Serving bool `protobuf:"varint,7,opt,name=serving,proto3" json:"serving,omitempty"`
 	// When the replica was last compared; 0: never.
 	ComparedUnixMs uint64 `protobuf:"varint,8,opt,name=compared_unix_ms,json=comparedUnixMs,proto3" json:"compared_unix_ms,omitempty"`
-	// When the replica was last read from the medium; 0: never.
+	// When the replica was last read back from disk; 0: never.
 	ScrubbedUnixMs uint64 `protobuf:"varint,9,opt,name=scrubbed_unix_ms,json=scrubbedUnixMs,proto3" json:"scrubbed_unix_ms,omitempty"`
 	// The replica has needed a comparison for three intervals.
 	Overdue bool `protobuf:"varint,10,opt,name=overdue,proto3" json:"overdue,omitempty"`

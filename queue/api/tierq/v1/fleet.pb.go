@@ -61,7 +61,7 @@ type ListHostsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hosts []*FleetHost           `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	Moves []*ReplicaMove         `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`
-	// The silence after which the fleet makes a host's replicas anew on other hosts; 0: never.
+	// How long a host may be unreachable before the fleet rebuilds its replicas on other hosts; 0: never.
 	RepairAfterMs uint64 `protobuf:"varint,3,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
 	// The hosts whose repair is paused, and with repair_after_ms those that are silent.
 	Repairs []*HostRepair `protobuf:"bytes,4,rep,name=repairs,proto3" json:"repairs,omitempty"`
@@ -162,7 +162,7 @@ type HostRepair struct {
 	InMs uint64 `protobuf:"varint,3,opt,name=in_ms,json=inMs,proto3" json:"in_ms,omitempty"`
 	// The replicas that are left on the host.
 	Replicas uint32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// Why some replica cannot be made anew as things stand; empty if nothing is known against any.
+	// Why some replica cannot be rebuilt now; empty if nothing is known to prevent it.
 	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -241,7 +241,7 @@ type FleetHost struct {
 	// active, draining, or lost.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	Alive bool   `protobuf:"varint,4,opt,name=alive,proto3" json:"alive,omitempty"`
-	// Replicas on it, those included that it has yet to remove.
+	// The host's replicas, including those that it has yet to remove.
 	Replicas uint32 `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// Partitions of queues, and the catalog, that it leads.
 	Leaders uint32 `protobuf:"varint,6,opt,name=leaders,proto3" json:"leaders,omitempty"`
@@ -249,10 +249,10 @@ type FleetHost struct {
 	Api     string `protobuf:"bytes,8,opt,name=api,proto3" json:"api,omitempty"`
 	Peer    string `protobuf:"bytes,9,opt,name=peer,proto3" json:"peer,omitempty"`
 	Raft    string `protobuf:"bytes,10,opt,name=raft,proto3" json:"raft,omitempty"`
-	// By how much its wall clock is ahead of that of the host that answers, if it is heard of.
+	// How far the host's wall clock is ahead of the answering host's, if the host is reachable.
 	ClockOffsetMs int64 `protobuf:"zigzag64,11,opt,name=clock_offset_ms,json=clockOffsetMs,proto3" json:"clock_offset_ms,omitempty"`
 	ClockKnown    bool  `protobuf:"varint,12,opt,name=clock_known,json=clockKnown,proto3" json:"clock_known,omitempty"`
-	// It does not take up its wall clock, and refuses calls with CLOCK_SKEW.
+	// The host distrusts its wall clock, and refuses calls with CLOCK_SKEW.
 	ClockRefused bool `protobuf:"varint,13,opt,name=clock_refused,json=clockRefused,proto3" json:"clock_refused,omitempty"`
 	// As in Host.
 	ColdBehind    uint32 `protobuf:"varint,14,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
@@ -421,7 +421,7 @@ func (x *FleetHost) GetRetiredReplicas() uint32 {
 	return 0
 }
 
-// ReplicaMove is a replica that is being replaced by another one, is to be, or cannot be.
+// ReplicaMove is the replacement of a replica, which may be running, planned or blocked.
 type ReplicaMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -430,9 +430,10 @@ type ReplicaMove struct {
 	Partition uint32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	Replica   uint64 `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
 	FromHost  uint64 `protobuf:"varint,5,opt,name=from_host,json=fromHost,proto3" json:"from_host,omitempty"`
-	// 0: there is none that can take it; reason tells why.
+	// 0 if no host can take the replica; reason says why.
 	ToHost uint64 `protobuf:"varint,6,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
-	// What it waits for: add, catch-up, leave, remove, undo, and where the old one leaves first, yield, clear, wipe; or planned, blocked.
+	// The current step: add, catch-up, leave, remove or undo; yield, clear or wipe if the old replica leaves first; or
+	// planned or blocked.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	// lost, damaged, quarantined, rebuild, draining, balance, replicate, layout, or silent; of the catalog also voters.
 	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
@@ -733,7 +734,7 @@ func (x *CreateJoinTokenResponse) GetExpiresMs() uint64 {
 type DrainHostRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// Take new replicas again. Moves that are under way end.
+	// Lets the host accept new replicas again. Running moves are completed.
 	Cancel        bool `protobuf:"varint,2,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -822,7 +823,7 @@ func (*DrainHostResponse) Descriptor() ([]byte, []int) {
 type RemoveHostRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// The host is gone for good: its replicas are replaced without it, and it goes when they are.
+	// The host is gone for good. Its replicas are replaced without it, and then the host is removed.
 	Lost          bool `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -874,7 +875,7 @@ func (x *RemoveHostRequest) GetLost() bool {
 
 type RemoveHostResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// False: the host goes once its replicas are replaced.
+	// If false, the host is removed once its replicas are replaced.
 	Removed       bool `protobuf:"varint,1,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -963,7 +964,7 @@ func (x *RebalanceRequest) GetDryRun() bool {
 
 type RebalanceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The moves that are left to make, those included that were begun by this call.
+	// The remaining moves, including those that this call has started.
 	Moves []*ReplicaMove `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
 	// How many were begun.
 	Started uint32 `protobuf:"varint,2,opt,name=started,proto3" json:"started,omitempty"`
@@ -1261,13 +1262,14 @@ func (x *AcceptClockRequest) GetDryRun() bool {
 type AcceptClockResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// Its wall clock, and the time that it went by before the call.
+	// The host's wall clock, and the time that the host used before the call.
 	WallUnixMs   uint64 `protobuf:"varint,2,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
 	GoesByUnixMs uint64 `protobuf:"varint,3,opt,name=goes_by_unix_ms,json=goesByUnixMs,proto3" json:"goes_by_unix_ms,omitempty"`
-	// How far the median of the hosts that it reaches, itself included, is ahead of its wall clock, and how many others these are.
+	// How far the median clock of the reachable hosts, including this one, is ahead of this host's wall clock, and the
+	// number of other hosts in that median.
 	OffsetMs int64  `protobuf:"zigzag64,4,opt,name=offset_ms,json=offsetMs,proto3" json:"offset_ms,omitempty"`
 	Asked    uint32 `protobuf:"varint,5,opt,name=asked,proto3" json:"asked,omitempty"`
-	// Before the call it did not take up its wall clock.
+	// The host distrusted its wall clock before the call.
 	Refused       bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
 	Accepted      bool `protobuf:"varint,7,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1356,11 +1358,11 @@ func (x *AcceptClockResponse) GetAccepted() bool {
 type ListEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// Only those after this one; 0: all that there are.
+	// Only events after this number; 0: all.
 	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
-	// At most so many, the newest; 0: 100. At most 2,000.
+	// The maximum number of events, of which the newest are returned; 0 means 100. At most 2,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Only those of a queue of the caller's tenant, or of a name.
+	// Only the events of this queue of the caller's tenant, or only the events with this name.
 	Queue string `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
 	Event string `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`
 	// Leave out the events of partitions that are not of the caller's tenant.
@@ -1449,7 +1451,7 @@ type FleetEvent struct {
 	// A stable name, see docs/operate/monitor.md.
 	Event string `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
 	Text  string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	// 0: it is about no shard. Without a queue it is the catalog, or a queue that is gone.
+	// 0 if the event is about no shard. A shard without a queue is the catalog, or belongs to a deleted queue.
 	Shard         uint64            `protobuf:"varint,5,opt,name=shard,proto3" json:"shard,omitempty"`
 	Tenant        string            `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Queue         string            `protobuf:"bytes,7,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -1557,7 +1559,8 @@ type ListEventsResponse struct {
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
 	// Oldest first.
 	Events []*FleetEvent `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
-	// The newest that there is, whatever is asked for: what to ask after next. It is smaller than before when the host has started again.
+	// The number of the host's newest event, whatever the request selects. Send it as after in the next call. It
+	// decreases if the host has restarted.
 	Newest        uint64 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// LayoutChange without replicas and without cancel changes nothing, and only tells how much is left.
+// LayoutChange without replicas and without cancel changes nothing, and only reports how much is left.
 type LayoutChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 3 or 5 without a witness, or 2 with 1 witness.
@@ -29,7 +29,7 @@ type LayoutChange struct {
 	Witnesses uint32 `protobuf:"varint,2,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// Gives each queue its former layout again, unless all its partitions have the new one. Not with replicas.
 	Cancel bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
-	// Changes nothing, and tells what each host would get and lose.
+	// Changes nothing, and reports what each host would get and lose.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -201,7 +201,7 @@ type ChangeLayoutResponse struct {
 	PartitionsLeft uint32 `protobuf:"varint,4,opt,name=partitions_left,json=partitionsLeft,proto3" json:"partitions_left,omitempty"`
 	// The moves of those partitions that are under way. Not in a dry run.
 	Moves []*ReplicaMove `protobuf:"bytes,5,rep,name=moves,proto3" json:"moves,omitempty"`
-	// Why some partition cannot go on now; empty if nothing is known to stop any.
+	// Why some partition cannot continue now; empty if nothing is known to stop any.
 	Blocked string `protobuf:"bytes,6,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// Only in a dry run: the hosts that would get or lose replicas, by id.
 	Hosts         []*LayoutForecast `protobuf:"bytes,7,rep,name=hosts,proto3" json:"hosts,omitempty"`
@@ -299,7 +299,7 @@ type LayoutForecast struct {
 	BytesRemoved uint64 `protobuf:"varint,6,opt,name=bytes_removed,json=bytesRemoved,proto3" json:"bytes_removed,omitempty"`
 	// The free space that the host needs above low_space_bytes: bytes_added, and the largest states a second time.
 	RoomNeeded uint64 `protobuf:"varint,7,opt,name=room_needed,json=roomNeeded,proto3" json:"room_needed,omitempty"`
-	// The host is heard of and has that room.
+	// The host is reachable and has that room.
 	Fits bool `protobuf:"varint,8,opt,name=fits,proto3" json:"fits,omitempty"`
 	// The host's free space above low_space_bytes. Only an operator is told.
 	Room          uint64 `protobuf:"varint,9,opt,name=room,proto3" json:"room,omitempty"`

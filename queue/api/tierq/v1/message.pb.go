@@ -87,7 +87,7 @@ func (MessageState) EnumDescriptor() ([]byte, []int) {
 	return file_tierq_v1_message_proto_rawDescGZIP(), []int{0}
 }
 
-// Act is what happens to a message in one group.
+// Act is the bulk action to apply to messages in one group.
 type Act int32
 
 const (
@@ -96,10 +96,10 @@ const (
 	Act_ACT_RETRY Act = 1
 	// Finishes the message for good, a dead letter too.
 	Act_ACT_REMOVE Act = 2
-	// Makes a dead letter.
+	// Moves the message to the dead letters.
 	Act_ACT_BURY Act = 3
-	// Takes the messages that no group has matched, if the group's filter matches them now, and stores them anew under
-	// new addresses. The query has no condition about the group.
+	// Republishes the messages that no group has matched, if the group's filter matches them now. They get new addresses.
+	// The query must have no condition about the group.
 	Act_ACT_RECOVER Act = 4
 )
 
@@ -157,14 +157,14 @@ type MessageQuery struct {
 	Filter  *Filter   `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
 	// A part of the body; at most 255 bytes.
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	// The publish lies at or after since, and before until; 0: no bound.
+	// The message was published at or after since, and before until; 0: no bound.
 	SinceUnixMs uint64 `protobuf:"varint,5,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
 	UntilUnixMs uint64 `protobuf:"varint,6,opt,name=until_unix_ms,json=untilUnixMs,proto3" json:"until_unix_ms,omitempty"`
 	// One of these states. This condition and the next two are about the request's group.
 	States []MessageState `protobuf:"varint,7,rep,packed,name=states,proto3,enum=tierq.v1.MessageState" json:"states,omitempty"`
-	// The reason of the last failure begins so.
+	// The reason of the last failure has this prefix.
 	ReasonPrefix string `protobuf:"bytes,8,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
-	// This consumer holds the message.
+	// The message is leased to this consumer.
 	Consumer      string `protobuf:"bytes,9,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -276,7 +276,7 @@ type FindMessagesRequest struct {
 	FromAddress uint64 `protobuf:"varint,6,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Bodies are cut to so many bytes; absent means whole.
+	// Bodies are truncated to this many bytes; absent means whole.
 	MaxBodyBytes *uint32 `protobuf:"varint,8,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
 	// Only the messages that are kept because no group's filter matches them.
 	Unmatched     bool `protobuf:"varint,9,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
@@ -469,7 +469,7 @@ type FindMessagesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Messages      []*FoundMessage        `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	NextPartition uint32                 `protobuf:"varint,2,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
-	// Go on from here; 0: the end.
+	// Continue from here; 0: the end.
 	NextAddress uint64 `protobuf:"varint,3,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	// The messages that this call has read.
 	Searched uint64 `protobuf:"varint,4,opt,name=searched,proto3" json:"searched,omitempty"`
@@ -558,12 +558,13 @@ type ActOnMessagesRequest struct {
 	Query     *MessageQuery `protobuf:"bytes,6,opt,name=query,proto3" json:"query,omitempty"`
 	// Changes nothing, and counts what would happen.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Also takes messages that consumers hold. Their receipts are void afterwards.
+	// Also changes messages that are leased to consumers. Their receipts become invalid.
 	TakeHeld bool `protobuf:"varint,8,opt,name=take_held,json=takeHeld,proto3" json:"take_held,omitempty"`
-	// Of the dead letters that ACT_BURY makes; at most 255 bytes. Empty means "buried by an operator".
+	// The reason that ACT_BURY gives the dead letters; at most 255 bytes. Empty means "buried by an operator".
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The next_partition, next_address and to_address of the answer before. With addresses, a to_address above the last
-	// one says that more calls with the same to_address follow; the keys of removed or buried messages wait for them.
+	// The next_partition, next_address and to_address of the previous answer. With addresses, a to_address above the last
+	// address announces more calls with the same to_address. The keys of removed or dead-lettered messages wait for those
+	// calls.
 	FromPartition uint32 `protobuf:"varint,10,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,11,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	ToAddress     uint64 `protobuf:"varint,12,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
@@ -685,7 +686,7 @@ func (x *ActOnMessagesRequest) GetToAddress() uint64 {
 	return 0
 }
 
-// HeldByConsumer names a message that an act has left to its consumer.
+// HeldByConsumer names a leased message that a bulk action has left unchanged.
 type HeldByConsumer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -753,13 +754,13 @@ type ActOnMessagesResponse struct {
 	Matched uint64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
 	Changed uint64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	Held    uint64 `protobuf:"varint,3,opt,name=held,proto3" json:"held,omitempty"`
-	// The first 100 of the held messages.
+	// The first 100 of the leased messages that were left unchanged.
 	HeldMessages  []*HeldByConsumer `protobuf:"bytes,4,rep,name=held_messages,json=heldMessages,proto3" json:"held_messages,omitempty"`
 	NextPartition uint32            `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
-	// Go on from here; 0: the end.
+	// Continue from here; 0: the end.
 	NextAddress uint64 `protobuf:"varint,6,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
-	// The last address that is left to treat; send it back. It never rises, so that the act ends. It falls in an act that
-	// goes from the newest message to the oldest.
+	// The last address that is left to process; send it back in the next call. It never increases, so the bulk action
+	// always ends. It decreases if the action goes from the newest message to the oldest.
 	ToAddress uint64 `protobuf:"varint,7,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
 	// As in FindMessagesResponse.
 	Progress      float64 `protobuf:"fixed64,8,opt,name=progress,proto3" json:"progress,omitempty"`

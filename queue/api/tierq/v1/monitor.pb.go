@@ -30,7 +30,7 @@ const (
 	QueueState_QUEUE_STATE_HEALTHY QueueState = 1
 	// The queue works, but only one disk holds its new messages.
 	QueueState_QUEUE_STATE_ONE_DISK QueueState = 2
-	// Publishes are refused, by the quorum state or for a disk that is nearly full; deliveries go on.
+	// Publishes are refused, by the quorum state or for a disk that is nearly full; deliveries continue.
 	QueueState_QUEUE_STATE_READ_ONLY QueueState = 3
 	// A partition has no leader, no quorum or no sound replica.
 	QueueState_QUEUE_STATE_STOPPED QueueState = 4
@@ -92,7 +92,7 @@ const (
 	QueueView_QUEUE_VIEW_ONE_DISK QueueView = 4
 	// Queues with the concern no-consumer.
 	QueueView_QUEUE_VIEW_NO_CONSUMER QueueView = 5
-	// Queues whose load has moved letters.
+	// Queues whose load has moved dead letters.
 	QueueView_QUEUE_VIEW_MOVED QueueView = 6
 )
 
@@ -226,11 +226,12 @@ type OverviewResponse struct {
 	NewReplicas        uint32        `protobuf:"varint,15,opt,name=new_replicas,json=newReplicas,proto3" json:"new_replicas,omitempty"`
 	NewWitnesses       uint32        `protobuf:"varint,16,opt,name=new_witnesses,json=newWitnesses,proto3" json:"new_witnesses,omitempty"`
 	PartitionsChanging uint32        `protobuf:"varint,17,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
-	// The findings by cause, with the hosts that give no report and the queues' gravest concerns. The worst come first.
+	// The findings by cause, with the hosts that give no report and the queues' most serious concerns. The worst come
+	// first.
 	Cards []*Card `protobuf:"bytes,18,rep,name=cards,proto3" json:"cards,omitempty"`
 	// The quotas of the caller's tenant and their use, as in ListTenants. Absent if the answer covers all tenants.
 	Tenant *Tenant `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Absent if the host that answers keeps no trail, or the caller may not read the trail.
+	// Absent if the answering host keeps no audit log, or the caller may not read it.
 	Trail         *Trail `protobuf:"bytes,20,opt,name=trail,proto3" json:"trail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -406,12 +407,12 @@ func (x *OverviewResponse) GetTrail() *Trail {
 	return nil
 }
 
-// The queue in whose first partition a host records admin acts.
+// Trail is the audit log: the queue in whose first partition a host records admin operations.
 type Trail struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Queue  string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// An act is refused unless its intent is stored.
+	// An admin operation is refused unless its start is recorded.
 	Required      bool `protobuf:"varint,3,opt,name=required,proto3" json:"required,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,7 +476,7 @@ type Caller struct {
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// produce, consume, admin, operator, with the roles that each includes.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
-	// False if the fleet wants no tokens. Every caller is then an operator.
+	// False if the fleet requires no tokens. Every caller is then an operator.
 	TokenRequired bool `protobuf:"varint,3,opt,name=token_required,json=tokenRequired,proto3" json:"token_required,omitempty"`
 	// If there are grants, the roles hold only for the queues that the grants name.
 	Grants []string `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`
@@ -648,7 +649,7 @@ type HostReading struct {
 	DiskTotalBytes uint64 `protobuf:"varint,4,opt,name=disk_total_bytes,json=diskTotalBytes,proto3" json:"disk_total_bytes,omitempty"`
 	// The disk is nearly full, so publishes are refused.
 	DiskLow bool `protobuf:"varint,5,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
-	// The mean time of the log's recent syncs; absent if the log has not synced lately.
+	// The mean time of the log's recent syncs; absent if the log has not synced recently.
 	SyncUs *uint64 `protobuf:"varint,6,opt,name=sync_us,json=syncUs,proto3,oneof" json:"sync_us,omitempty"`
 	// This host's replicas that are quarantined; at most 100.
 	Quarantined   []*QuarantinedReplica `protobuf:"bytes,7,rep,name=quarantined,proto3" json:"quarantined,omitempty"`
@@ -811,7 +812,7 @@ type QueueCounts struct {
 	ReadOnly uint32 `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	OneDisk  uint32 `protobuf:"varint,4,opt,name=one_disk,json=oneDisk,proto3" json:"one_disk,omitempty"`
 	Unknown  uint32 `protobuf:"varint,5,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	// Queues that work now, and would stand still or become read-only if a certain further host stopped.
+	// Queues that work now, and would be unavailable or become read-only if a certain further host stopped.
 	AtRisk uint32 `protobuf:"varint,6,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"`
 	// Queues whose partitions are all cold. They count in the states too.
 	Cold uint32 `protobuf:"varint,7,opt,name=cold,proto3" json:"cold,omitempty"`
@@ -1005,8 +1006,8 @@ func (x *FindingGroup) GetRunbook() []string {
 	return nil
 }
 
-// One trouble: a silent host or a full queue with the findings that belong to it, or else findings of one kind, or the
-// concerns of one queue. Silent hosts share a card if a finding follows from them together.
+// Card is one problem: a silent host or a full queue with the findings that it causes, or findings of one kind, or the
+// concerns of one queue. Silent hosts share a card if they cause a finding together.
 type Card struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The worst on the card: fail, urgent (publishes are refused, or soon will be), warn, or note (nothing is broken).
@@ -1235,9 +1236,9 @@ type ListQueueStatsRequest struct {
 	// TENANT/NAME. If all tenants are listed, so is every word, except for the queues of the default tenant.
 	Search string    `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
 	View   QueueView `protobuf:"varint,3,opt,name=view,proto3,enum=tierq.v1.QueueView" json:"view,omitempty"`
-	// name, state, waiting, oldest, in, out, again, in-flight, dead, delayed or consumers; absent figures come last.
-	// Names go by tenant first, and states from HEALTHY over ONE_DISK, READ_ONLY and UNKNOWN to STOPPED.
-	// Empty: the gravest concern first, then by name.
+	// name, state, waiting, oldest, in, out, again, in-flight, dead, delayed or consumers; absent metrics come last.
+	// Names go by tenant first, and states from HEALTHY over ONE_DISK, READ_ONLY and UNKNOWN to STOPPED. Empty: the most
+	// serious concern first, then by name.
 	Sort       string `protobuf:"bytes,4,opt,name=sort,proto3" json:"sort,omitempty"`
 	Descending bool   `protobuf:"varint,5,opt,name=descending,proto3" json:"descending,omitempty"`
 	Offset     uint32 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
@@ -1329,9 +1330,9 @@ func (x *ListQueueStatsRequest) GetLimit() uint32 {
 type ListQueueStatsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Queues []*QueueStats          `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
-	// The queues that the search and the view leave.
+	// The number of queues that match the search and the view.
 	Matched uint32 `protobuf:"varint,2,opt,name=matched,proto3" json:"matched,omitempty"`
-	// How many queues the search leaves in each view, indexed by QueueView.
+	// How many queues match the search in each view, indexed by QueueView.
 	ViewCounts []uint32 `protobuf:"varint,3,rep,packed,name=view_counts,json=viewCounts,proto3" json:"view_counts,omitempty"`
 	// The sums over the matched queues whose load is known.
 	Dead           uint64 `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
@@ -1421,9 +1422,9 @@ type QueueStats struct {
 	State      QueueState             `protobuf:"varint,4,opt,name=state,proto3,enum=tierq.v1.QueueState" json:"state,omitempty"`
 	// The least number of disks that hold a partition's new messages; 0: not known.
 	DataCopies uint32 `protobuf:"varint,5,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
-	// The gravest first: stopped, unknown, read-only, full (90 % of a limit), parked (dead letters cannot move on),
-	// dead (the queue holds dead letters), no-consumer (a group's or a groupless work queue's messages have waited for
-	// a minute, and nobody holds, settles or asks for any), in-flight-limit, paused (the queue or one of its groups).
+	// The most serious first: stopped, unknown, read-only, full (90 % of a limit), parked (dead letters cannot move on),
+	// dead (the queue holds dead letters), no-consumer (a group's or a groupless work queue's messages have waited for a
+	// minute, and nobody holds, settles or asks for any), in-flight-limit, paused (the queue or one of its groups).
 	Concerns []string `protobuf:"bytes,6,rep,name=concerns,proto3" json:"concerns,omitempty"`
 	// Absent unless a full replica of every partition has reported.
 	Load *QueueLoad `protobuf:"bytes,7,opt,name=load,proto3" json:"load,omitempty"`
@@ -1431,7 +1432,7 @@ type QueueStats struct {
 	WaitingHistory []float32 `protobuf:"fixed32,8,rep,packed,name=waiting_history,json=waitingHistory,proto3" json:"waiting_history,omitempty"`
 	// The groups that the concern no-consumer is about.
 	GroupsWithoutConsumer []string `protobuf:"bytes,9,rep,name=groups_without_consumer,json=groupsWithoutConsumer,proto3" json:"groups_without_consumer,omitempty"`
-	// All partitions are stopped until their next use. The state is the one that a wake would find.
+	// All partitions are stopped until their next use. The state is the one that they would have then.
 	Cold          bool `protobuf:"varint,10,opt,name=cold,proto3" json:"cold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1560,7 +1561,8 @@ type QueueLoad struct {
 	InPerSecond    *float64 `protobuf:"fixed64,10,opt,name=in_per_second,json=inPerSecond,proto3,oneof" json:"in_per_second,omitempty"`
 	OutPerSecond   *float64 `protobuf:"fixed64,11,opt,name=out_per_second,json=outPerSecond,proto3,oneof" json:"out_per_second,omitempty"`
 	AgainPerSecond *float64 `protobuf:"fixed64,12,opt,name=again_per_second,json=againPerSecond,proto3,oneof" json:"again_per_second,omitempty"`
-	// The letters that the groups which name a dead-letter queue have ever moved. They may have left that queue since.
+	// How many dead letters the queue's groups have ever moved to a dead-letter queue. They may have left that queue
+	// since.
 	Moved         uint64 `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1966,7 +1968,7 @@ func (x *GetHistoryRequest) GetAllTenants() bool {
 }
 
 // All series have one length, oldest first, and end with the newest sample. -1 is a step for which the host has no
-// figure. The series begin when the host started or the queue was made, if that was less than an hour ago.
+// value. The series begin when the host started or the queue was made, if that was less than an hour ago.
 type GetHistoryResponse struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	FirstUnixMs      uint64                 `protobuf:"varint,1,opt,name=first_unix_ms,json=firstUnixMs,proto3" json:"first_unix_ms,omitempty"`
@@ -2216,7 +2218,7 @@ type DeadReason struct {
 	Reason      string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Count       uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	MaxAttempts uint32                 `protobuf:"varint,3,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// When the first and the last of them died.
+	// When the first and the last of them were dead-lettered.
 	FirstUnixMs   uint64 `protobuf:"varint,4,opt,name=first_unix_ms,json=firstUnixMs,proto3" json:"first_unix_ms,omitempty"`
 	LastUnixMs    uint64 `protobuf:"varint,5,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -82,13 +82,14 @@ func (RedriveState) EnumDescriptor() ([]byte, []int) {
 // LetterSelection chooses among the dead letters of a group. The empty one takes all.
 type LetterSelection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The partition in which they died. Absent: all; addresses need it if there are several.
+	// The partition in which they were dead-lettered. Absent: all. Required with addresses if the queue has several
+	// partitions.
 	Partition *uint32 `protobuf:"varint,1,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// The addresses at which they died; at most 1,000. They exclude reason_prefix and older_than_ms.
+	// Their addresses in the source queue; at most 1,000. Not with reason_prefix or older_than_ms.
 	Addresses    []uint64 `protobuf:"varint,2,rep,packed,name=addresses,proto3" json:"addresses,omitempty"`
 	ReasonPrefix string   `protobuf:"bytes,3,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64   `protobuf:"varint,4,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
-	// Where moved letters are looked for. Absent: the queue that the group names now. Empty: nowhere.
+	// Where moved dead letters are looked for. Absent: the queue that the group names now. Empty: nowhere.
 	DeadLetterQueue *string `protobuf:"bytes,5,opt,name=dead_letter_queue,json=deadLetterQueue,proto3,oneof" json:"dead_letter_queue,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -159,7 +160,7 @@ func (x *LetterSelection) GetDeadLetterQueue() string {
 	return ""
 }
 
-// Redrive is a redrive that runs or has ended. Its figures are at most about a second old.
+// Redrive is a redrive that runs or has ended. Its metrics are at most about a second old.
 type Redrive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -170,10 +171,10 @@ type Redrive struct {
 	RatePerSecond uint32           `protobuf:"varint,5,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	StartedUnixMs uint64           `protobuf:"varint,6,opt,name=started_unix_ms,json=startedUnixMs,proto3" json:"started_unix_ms,omitempty"`
 	State         RedriveState     `protobuf:"varint,7,opt,name=state,proto3,enum=tierq.v1.RedriveState" json:"state,omitempty"`
-	// How many letters the redrive is for. Absent until they are counted.
+	// How many dead letters the redrive is for. Absent until they are counted.
 	Total    *uint64 `protobuf:"varint,8,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	Redriven uint64  `protobuf:"varint,9,opt,name=redriven,proto3" json:"redriven,omitempty"`
-	// Letters that were gone, on their way to the dead-letter queue, or larger than the queue allows now.
+	// Dead letters that were gone, were moving to the dead-letter queue, or are larger than the queue now allows.
 	Skipped uint64 `protobuf:"varint,10,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// Why a running redrive waits, or why it has failed.
 	Problem       *ErrorDetail `protobuf:"bytes,11,opt,name=problem,proto3" json:"problem,omitempty"`
@@ -293,9 +294,9 @@ type StartRedriveRequest struct {
 	Queue   string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group   string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Letters *LetterSelection       `protobuf:"bytes,3,opt,name=letters,proto3" json:"letters,omitempty"`
-	// The most letters; 0: no limit.
+	// The maximum number of dead letters; 0: no limit.
 	Limit uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// At most so many a second; 0: no limit.
+	// The maximum number a second; 0: no limit.
 	RatePerSecond uint32 `protobuf:"varint,5,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Becomes the redrive's id, so a repeat starts nothing. 0: the host chooses.
 	OperationId   uint64 `protobuf:"varint,6,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
@@ -617,12 +618,12 @@ type ListMovedLettersRequest struct {
 	Queue   string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group   string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Letters *LetterSelection       `protobuf:"bytes,3,opt,name=letters,proto3" json:"letters,omitempty"`
-	// Where to go on, in the dead-letter queue.
+	// Where to continue, in the dead-letter queue.
 	FromPartition uint32 `protobuf:"varint,4,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,5,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Returns no letters, and only counts.
+	// Returns no dead letters, and only counts.
 	Count         bool `protobuf:"varint,7,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -711,12 +712,12 @@ type ListMovedLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if the group has none.
 	DeadLetterQueue string `protobuf:"bytes,1,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
-	// Partition and address say where a letter has died, and its export_state is moved.
+	// Partition and address are those in the source queue, and export_state is moved.
 	DeadLetters []*DeadLetter `protobuf:"bytes,2,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// With count: the letters that this call has met, and their 100 most frequent reasons.
+	// With count: the dead letters that this call has met, and their 100 most frequent reasons.
 	Matched uint64        `protobuf:"varint,3,opt,name=matched,proto3" json:"matched,omitempty"`
 	Reasons []*DeadReason `protobuf:"bytes,4,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// Go on from here; address 0: the end.
+	// Continue from here; address 0: the end.
 	NextPartition uint32 `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	NextAddress   uint64 `protobuf:"varint,6,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -800,10 +801,10 @@ type PurgeMovedLettersRequest struct {
 	Queue   string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group   string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Letters *LetterSelection       `protobuf:"bytes,3,opt,name=letters,proto3" json:"letters,omitempty"`
-	// As of ListMovedLettersRequest.
+	// As in ListMovedLettersRequest.
 	FromPartition uint32 `protobuf:"varint,4,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,5,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
-	// The most letters; 0 and all above 1,000 mean 1,000.
+	// The maximum number of dead letters; 0 and any number above 1,000 mean 1,000.
 	Limit         uint64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

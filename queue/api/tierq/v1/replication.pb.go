@@ -76,7 +76,7 @@ type ReplicateResponse struct {
 	// The partitions that have fewer than three voters. The catalog counts as one. 0: the fleet survives the loss of a
 	// host.
 	PartitionsLeft uint32 `protobuf:"varint,4,opt,name=partitions_left,json=partitionsLeft,proto3" json:"partitions_left,omitempty"`
-	// Why a partition cannot go on now; empty if all can.
+	// Why a partition cannot continue now; empty if all can.
 	Blocked       string `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

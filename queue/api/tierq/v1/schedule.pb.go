@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Missed says which times fire that lie more than a minute back, as after an outage or a restore.
+// Missed says which runs fire if they are more than a minute late, as after an outage or a restore.
 type Missed int32
 
 const (
@@ -77,14 +77,14 @@ func (Missed) EnumDescriptor() ([]byte, []int) {
 type ScheduleSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Minute, hour, day of month, month and day of week, such as "30 2 * * mon-fri"; or @hourly, @daily, @weekly,
-	// @monthly or @yearly.
+	// @monthly or @yearly. L as the day of month is the month's last day.
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
 	// In place of cron: whole seconds, counted from 1970.
 	EveryMs uint64 `protobuf:"varint,2,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
 	// A name of the time zone database, such as Europe/Berlin; empty means UTC.
 	Zone   string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	Missed Missed `protobuf:"varint,4,opt,name=missed,proto3,enum=tierq.v1.Missed" json:"missed,omitempty"`
-	// Skips a time while some group has neither finished nor buried the schedule's last message.
+	// Skips a run while some group has neither finished nor dead-lettered the schedule's last message.
 	SkipIfPending bool `protobuf:"varint,5,opt,name=skip_if_pending,json=skipIfPending,proto3" json:"skip_if_pending,omitempty"`
 	// Body and headers have at most 8 KiB together.
 	Body []byte `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
@@ -95,7 +95,7 @@ type ScheduleSpec struct {
 	Priority uint32    `protobuf:"varint,9,opt,name=priority,proto3" json:"priority,omitempty"`
 	// 0: the queue's.
 	TtlMs uint64 `protobuf:"varint,10,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	// In a put, it holds only for a new schedule.
+	// In a put, it applies only to a new schedule.
 	Paused        bool `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -217,17 +217,17 @@ type Schedule struct {
 	Partition uint32 `protobuf:"varint,4,opt,name=partition,proto3" json:"partition,omitempty"`
 	// Rises with every change.
 	Version uint64 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
-	// The next three times that will fire; none during a pause. A time in the past is due.
+	// The next three runs; none during a pause. A run in the past is due now.
 	NextUnixMs []uint64 `protobuf:"varint,6,rep,packed,name=next_unix_ms,json=nextUnixMs,proto3" json:"next_unix_ms,omitempty"`
 	// The time and the address of the last message; 0: none.
 	LastUnixMs  uint64 `protobuf:"varint,7,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
 	LastAddress uint64 `protobuf:"varint,8,opt,name=last_address,json=lastAddress,proto3" json:"last_address,omitempty"`
-	// The times that were stored, and those that skip_if_pending has left out.
+	// The runs that were published, and those that skip_if_pending has skipped.
 	Fired   uint64 `protobuf:"varint,9,opt,name=fired,proto3" json:"fired,omitempty"`
 	Skipped uint64 `protobuf:"varint,10,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// The last refusal that the partition's present leader has met; absent: none.
+	// The last refusal that the partition's current leader has seen; absent if there was none.
 	Refusal *ScheduleRefusal `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// A wrong clock has fired a time of the future, so nothing fires until then. ResumeSchedule mends that.
+	// A wrong clock has fired a future run, so nothing fires until that time. ResumeSchedule fixes that.
 	Ahead         bool `protobuf:"varint,12,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -347,14 +347,14 @@ func (x *Schedule) GetAhead() bool {
 	return false
 }
 
-// ScheduleRefusal is why a time was not stored. The leader repeats a refused time each second.
+// ScheduleRefusal says why a run was not published. The leader retries a refused run every second.
 type ScheduleRefusal struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Code   uint32                 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Text   string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	UnixMs uint64                 `protobuf:"varint,4,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	// Since when every try has been refused; 0: the schedule has gone on.
+	// Since when every try has been refused; 0 if the schedule has recovered.
 	SinceUnixMs   uint64 `protobuf:"varint,5,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -489,7 +489,7 @@ type PutScheduleResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	Created  bool                   `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
-	// False if the schedule was like this already.
+	// False if the schedule already had this specification.
 	Changed       bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -344,7 +344,7 @@ func (x *SaveShardResponse) GetData() []byte {
 	return nil
 }
 
-// A restore is named by the backup's id and the queue's name to be.
+// Restore identifies a restore by the backup's id and the queue's future name.
 type Restore struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BackupId      uint64                 `protobuf:"varint,1,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`

@@ -224,7 +224,7 @@ func (Durability) EnumDescriptor() ([]byte, []int) {
 	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{3}
 }
 
-// QueueMode says what ends a message.
+// QueueMode says when a message is removed.
 type QueueMode int32
 
 const (
@@ -273,7 +273,7 @@ func (QueueMode) EnumDescriptor() ([]byte, []int) {
 	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{4}
 }
 
-// ErrorDetail rides on every refusal as a Connect/gRPC error detail.
+// ErrorDetail is attached to every error as a Connect/gRPC error detail.
 type ErrorDetail struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Code   uint32                 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
@@ -284,7 +284,7 @@ type ErrorDetail struct {
 	HomeHost uint64 `protobuf:"varint,5,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
 	HomeApi  string `protobuf:"bytes,6,opt,name=home_api,json=homeApi,proto3" json:"home_api,omitempty"`
 	Epoch    uint64 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The partition's leader, where that helps.
+	// The partition's leader, if the client should go there.
 	LeaderHost    uint64 `protobuf:"varint,8,opt,name=leader_host,json=leaderHost,proto3" json:"leader_host,omitempty"`
 	LeaderApi     string `protobuf:"bytes,9,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
 	RetryAfterMs  uint32 `protobuf:"varint,10,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
@@ -404,20 +404,20 @@ type QueueOptions struct {
 	MaxBytes uint64 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// 0 means no limit.
 	MaxMessages uint64 `protobuf:"varint,7,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
-	// Default time to live of a message; 0 means none.
+	// Default time to live (TTL) of a message; 0 means none.
 	TtlMs uint64 `protobuf:"varint,8,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	// 0 means the default: 30 days.
 	MaxDelayMs uint64    `protobuf:"varint,9,opt,name=max_delay_ms,json=maxDelayMs,proto3" json:"max_delay_ms,omitempty"`
 	Mode       QueueMode `protobuf:"varint,10,opt,name=mode,proto3,enum=tierq.v1.QueueMode" json:"mode,omitempty"`
-	// Deliveries are paused; publishing goes on.
+	// Deliveries are paused; publishing continues.
 	Paused bool `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`
-	// Log mode: what is kept at most; 0 means no limit of that kind.
+	// In log mode, the retention limits; 0 means no limit of that kind.
 	RetainMs       uint64 `protobuf:"varint,12,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`
 	RetainBytes    uint64 `protobuf:"varint,13,opt,name=retain_bytes,json=retainBytes,proto3" json:"retain_bytes,omitempty"`
 	RetainMessages uint64 `protobuf:"varint,14,opt,name=retain_messages,json=retainMessages,proto3" json:"retain_messages,omitempty"`
 	// How long dedup ids are remembered; 0 means the default: 5 minutes.
 	DedupMs uint64 `protobuf:"varint,15,opt,name=dedup_ms,json=dedupMs,proto3" json:"dedup_ms,omitempty"`
-	// +1 with every change. Ignored by CreateQueue.
+	// Increases by 1 with every change. Ignored by CreateQueue.
 	Version uint64 `protobuf:"varint,16,opt,name=version,proto3" json:"version,omitempty"`
 	// Work mode: how long each partition keeps the messages that no group's filter matches, and how many bytes of them.
 	// 0 means the default: 1 day, and 64 MiB.
@@ -587,12 +587,12 @@ type CreateQueueRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Options *QueueOptions          `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
-	// 2 with witnesses = 1, or 3, or 5. 0 means what the fleet can hold: 3 full replicas, else 2 and a witness.
+	// 2 with witnesses = 1, or 3, or 5. 0 means the fleet's default: 3 full replicas if possible, else 2 and a witness.
 	Replicas  uint32 `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32 `protobuf:"varint,4,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// Repeating a create with the same operation id gives the same answer; 0 lets the host choose one.
 	OperationId uint64 `protobuf:"varint,5,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Each is a shard of its own; 0 means 1, at most 64.
+	// The number of partitions, each with its own Raft group; 0 means 1. At most 64.
 	Partitions uint32 `protobuf:"varint,6,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The labels of a new queue. A queue that exists keeps its own.
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -813,11 +813,12 @@ type Partition struct {
 	// 0 healthy, 1 soft, 2 read-only, 3 electing, 4 quarantined (no sound full replica runs).
 	QuorumState uint32 `protobuf:"varint,7,opt,name=quorum_state,json=quorumState,proto3" json:"quorum_state,omitempty"`
 	DataCopies  uint32 `protobuf:"varint,8,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
-	// From DescribeQueue, if the partition has reached 90 % of a limit at which it refuses publishes: what fills it.
+	// Set by DescribeQueue if the partition has reached 90 % of a limit at which it refuses publishes. It says what fills
+	// the partition.
 	Full string `protobuf:"bytes,9,opt,name=full,proto3" json:"full,omitempty"`
 	// From DescribeQueue: no quorum has confirmed the leader and the counts in time, so they may be old.
 	Stale bool `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`
-	// The partition is stopped on all hosts until its next use. The leader is the one that a wake would give it.
+	// The partition is stopped on all hosts until its next use. The leader shown is the host that would lead it then.
 	Cold bool `protobuf:"varint,11,opt,name=cold,proto3" json:"cold,omitempty"`
 	// From DescribeQueue: the messages that the partition has removed because no group's filter matches them, and
 	// whether it has done so within the last hour.
@@ -981,14 +982,15 @@ type Queue struct {
 	Id         uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	Options    *QueueOptions          `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
 	Partitions []*Partition           `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Filled by DescribeQueue where a replica is at hand.
+	// Set by DescribeQueue if a replica is available.
 	Messages uint64 `protobuf:"varint,5,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    uint64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Stored messages that were published with a delay, due or not. A group's account counts those that are not due.
+	// Stored messages that were published with a delay, due or not. GroupAccount.delayed counts only those that are not
+	// due.
 	Delayed     uint64   `protobuf:"varint,7,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	LastAddress uint64   `protobuf:"varint,8,opt,name=last_address,json=lastAddress,proto3" json:"last_address,omitempty"`
 	Groups      []*Group `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
-	// The partitions that there will be; 0: the queue does not grow. Partitions lists those that are open.
+	// The target number while partitions are being added, and otherwise 0. Partitions lists only those that are in use.
 	GrowingTo uint32 `protobuf:"varint,10,opt,name=growing_to,json=growingTo,proto3" json:"growing_to,omitempty"`
 	// The full replicas and witnesses that each partition is meant to have.
 	Replicas  uint32 `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"`
@@ -1619,7 +1621,7 @@ type OutMessage struct {
 	Headers []*Header              `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty"`
 	// Ordering key; at most 255 bytes.
 	Key []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	// Hides the message for so long.
+	// Delays the delivery by this long.
 	DelayMs uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	TtlMs   uint64 `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	// Dedup id; at most 255 bytes; remembered for the queue's dedup_ms.
@@ -1752,18 +1754,18 @@ type PublishRequest struct {
 	// The producer's own random number; 0 publishes without idempotence.
 	ProducerId    uint64 `protobuf:"varint,3,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	ProducerEpoch uint64 `protobuf:"varint,4,opt,name=producer_epoch,json=producerEpoch,proto3" json:"producer_epoch,omitempty"`
-	// The producer's lowest seq that is not answered yet.
+	// The producer's lowest seq that has no answer yet.
 	Low uint64 `protobuf:"varint,5,opt,name=low,proto3" json:"low,omitempty"`
-	// Store a message only behind the one with the seq before its own. Of a producer that the partition does not know, or has forgotten (after
-	// a day), any seq may be the first: until a message of the sequence is stored have one request in flight, for of two that are repeated
-	// the second may come first.
+	// Stores a message only after the message with the previous seq. If the partition does not know the producer, or has
+	// forgotten it (after a day), any seq may be the first. So keep only one request in flight until a message is stored,
+	// because two retried requests may arrive out of order.
 	Contiguous bool `protobuf:"varint,6,opt,name=contiguous,proto3" json:"contiguous,omitempty"`
 	Atomic     bool `protobuf:"varint,7,opt,name=atomic,proto3" json:"atomic,omitempty"`
-	// Refuse unless the partition's last address is this.
+	// Refuses the publish unless this is the partition's last address.
 	ExpectedLastAddress *uint64 `protobuf:"varint,8,opt,name=expected_last_address,json=expectedLastAddress,proto3,oneof" json:"expected_last_address,omitempty"`
-	// Absent: the only one; of several, the host chooses by docs/use/http-api.md: by key, else by dedup id, else the
-	// next one for the whole batch. With a producer id it must be named when there are several, as seqs count per partition;
-	// so it must with expected_last_address. An atomic batch must fit one partition.
+	// If absent, the host chooses the partition (see docs/use/http-api.md): by key, else by dedup id, else the next one
+	// for the whole batch. A queue with several partitions requires this field with a producer id, because seqs count per
+	// partition, and with expected_last_address. An atomic batch must fit one partition.
 	Partition     *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1864,7 +1866,7 @@ func (x *PublishRequest) GetPartition() uint32 {
 
 type PublishResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 0 code means OK.
+	// 0 means OK.
 	Code      uint32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
 	Name      string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Text      string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
@@ -2036,10 +2038,10 @@ type PublishResponse struct {
 	LeaderApi  string `protobuf:"bytes,6,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
 	// FOLLOWER_LAG and the like.
 	Warning uint32 `protobuf:"varint,7,opt,name=warning,proto3" json:"warning,omitempty"`
-	// When the host has split the batch: one entry a partition; shard, index and leader above are then the first one's, and
-	// data_copies is the least.
+	// One entry for each partition, if the host has split the batch. Then shard, index and leader are those of the first
+	// entry, and data_copies is the minimum.
 	Parts []*PublishedPart `protobuf:"bytes,8,rep,name=parts,proto3" json:"parts,omitempty"`
-	// How many partitions the queue has, as the host that stored it knows; 0: it did not say.
+	// The queue's number of partitions, as the storing host knows it; 0 if unknown.
 	Partitions    uint32 `protobuf:"varint,9,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2142,7 +2144,7 @@ type GroupConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0 means the default: 30 s.
 	LeaseMs uint64 `protobuf:"varint,1,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Failures before a dead letter; 0 means the default: 5.
+	// Failed attempts after which a message becomes a dead letter; 0 means the default: 5.
 	MaxAttempts            uint32   `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	BackoffBaseMs          uint64   `protobuf:"varint,3,opt,name=backoff_base_ms,json=backoffBaseMs,proto3" json:"backoff_base_ms,omitempty"`
 	BackoffFactorPermille  uint32   `protobuf:"varint,4,opt,name=backoff_factor_permille,json=backoffFactorPermille,proto3" json:"backoff_factor_permille,omitempty"`
@@ -2153,24 +2155,26 @@ type GroupConfig struct {
 	MaxInFlightPerConsumer uint32   `protobuf:"varint,9,opt,name=max_in_flight_per_consumer,json=maxInFlightPerConsumer,proto3" json:"max_in_flight_per_consumer,omitempty"`
 	SingleActiveConsumer   bool     `protobuf:"varint,10,opt,name=single_active_consumer,json=singleActiveConsumer,proto3" json:"single_active_consumer,omitempty"`
 	Paused                 bool     `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`
-	// Dead letters go on to this queue; empty: they stay. It must exist, and no way may lead back from it.
+	// The dead-letter queue (DLQ). If empty, dead letters stay in the group. The queue must exist, and its own dead
+	// letters must not lead back to this queue.
 	DeadLetterQueue string `protobuf:"bytes,12,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
-	// A lease still open so long after its hand-out is recorded, so that it outlives its home; 0 means the default: 1,000.
+	// A lease that is still open this long after its delivery is replicated, so that it survives a change of home; 0
+	// means the default: 1,000.
 	RecordAfterMs uint64 `protobuf:"varint,13,opt,name=record_after_ms,json=recordAfterMs,proto3" json:"record_after_ms,omitempty"`
-	// With key order: one receive gets several messages of a key, from the first on. A message waits only while an
-	// earlier one of its key is out.
+	// With key order, one receive gets several messages of a key, in order. A message waits only while an earlier one of
+	// its key is leased.
 	KeyBatches bool `protobuf:"varint,14,opt,name=key_batches,json=keyBatches,proto3" json:"key_batches,omitempty"`
-	// No number of failures makes a dead letter; max_attempts does not count.
+	// Messages are retried without limit, and max_attempts is ignored.
 	UnlimitedAttempts bool `protobuf:"varint,15,opt,name=unlimited_attempts,json=unlimitedAttempts,proto3" json:"unlimited_attempts,omitempty"`
-	// A message whose last attempt has failed becomes a dead letter when a receive would get it. A late ack counts until
-	// then.
+	// After its last attempt has failed, a message becomes a dead letter only when a receive reaches it. A late ack is
+	// accepted until then.
 	DeadAtReceive bool `protobuf:"varint,16,opt,name=dead_at_receive,json=deadAtReceive,proto3" json:"dead_at_receive,omitempty"`
 	// Without key order: keys with few messages in flight go before keys with many.
 	Fair bool `protobuf:"varint,17,opt,name=fair,proto3" json:"fair,omitempty"`
 	// Absent if the group has none. In ConfigureGroup, absent keeps the group's limits, and empty removes them.
 	Limits *Limits `protobuf:"bytes,18,opt,name=limits,proto3" json:"limits,omitempty"`
 	// Absent if the group takes every message. In ConfigureGroup, absent keeps the group's filter, and empty removes it.
-	// A changed filter holds for the messages that are published after the change.
+	// A changed filter applies to the messages that are published after the change.
 	Filter        *Filter `protobuf:"bytes,19,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2523,9 +2527,9 @@ func (x *FilterTerm) GetPrefixes() []string {
 // per key makes the group fair. A message without a key has only the group's rate.
 type Limits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Hand-outs of the whole group, retries included. Each partition gets an equal share. Absent: no limit.
+	// Deliveries of the whole group, retries included. Each partition gets an equal share. Absent: no limit.
 	Rate *Rate `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Hand-outs of each key. Absent: no limit.
+	// Deliveries of each key. Absent: no limit.
 	RatePerKey *Rate `protobuf:"bytes,2,opt,name=rate_per_key,json=ratePerKey,proto3" json:"rate_per_key,omitempty"`
 	// Messages of one key that are leased at once; 0: no limit.
 	MaxInFlightPerKey uint32 `protobuf:"varint,3,opt,name=max_in_flight_per_key,json=maxInFlightPerKey,proto3" json:"max_in_flight_per_key,omitempty"`
@@ -2587,11 +2591,12 @@ func (x *Limits) GetMaxInFlightPerKey() uint32 {
 // Rate is a token bucket.
 type Rate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// So many in each period: 1 to 1,000,000.
+	// Deliveries in each period: 1 to 1,000,000.
 	Count uint32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// 1 ms to a day.
 	PeriodMs uint64 `protobuf:"varint,2,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
-	// How many may go at once after a pause, at most 1,000,000; 0 means a tenth of a second's worth, and at least 1.
+	// How many deliveries may happen at once after an idle time, at most 1,000,000; 0 means a tenth of a second's worth,
+	// and at least 1.
 	Burst         uint32 `protobuf:"varint,3,opt,name=burst,proto3" json:"burst,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2659,25 +2664,25 @@ type Group struct {
 	Epoch    uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The group has finished every message up to this address.
 	Floor uint64 `protobuf:"varint,8,opt,name=floor,proto3" json:"floor,omitempty"`
-	// Neither finished nor dead.
+	// The backlog: messages that are neither finished nor dead letters.
 	Unfinished uint64 `protobuf:"varint,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	Acked      uint64 `protobuf:"varint,10,opt,name=acked,proto3" json:"acked,omitempty"`
 	Dead       uint64 `protobuf:"varint,11,opt,name=dead,proto3" json:"dead,omitempty"`
-	// Unfinished messages that have been handed out before, also those that are ready again. account.retrying counts
-	// those in their backoff.
+	// Unfinished messages that have been delivered before, also those that are ready again. account.retrying counts those
+	// in their backoff.
 	Retrying uint64 `protobuf:"varint,12,opt,name=retrying,proto3" json:"retrying,omitempty"`
 	// As in account.
 	InFlight uint64 `protobuf:"varint,13,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	// Receives that wait for a message. Known at the home only.
 	WaitingReceives uint64 `protobuf:"varint,14,opt,name=waiting_receives,json=waitingReceives,proto3" json:"waiting_receives,omitempty"`
 	ConfigVersion   uint64 `protobuf:"varint,15,opt,name=config_version,json=configVersion,proto3" json:"config_version,omitempty"`
-	// The group owns the addresses above it.
+	// The group gets the messages above this address.
 	StartAddress uint64 `protobuf:"varint,16,opt,name=start_address,json=startAddress,proto3" json:"start_address,omitempty"`
 	Exported     uint64 `protobuf:"varint,17,opt,name=exported,proto3" json:"exported,omitempty"`
 	Expired      uint64 `protobuf:"varint,18,opt,name=expired,proto3" json:"expired,omitempty"`
 	Purged       uint64 `protobuf:"varint,19,opt,name=purged,proto3" json:"purged,omitempty"`
 	Cancelled    uint64 `protobuf:"varint,20,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	// Ever: failures recorded, dead letters made, dead letters redriven.
+	// Totals since the group's creation: recorded failures, dead letters, and redriven dead letters.
 	RetriesTotal  uint64 `protobuf:"varint,21,opt,name=retries_total,json=retriesTotal,proto3" json:"retries_total,omitempty"`
 	DeadTotal     uint64 `protobuf:"varint,22,opt,name=dead_total,json=deadTotal,proto3" json:"dead_total,omitempty"`
 	RedrivenTotal uint64 `protobuf:"varint,23,opt,name=redriven_total,json=redrivenTotal,proto3" json:"redriven_total,omitempty"`
@@ -2685,18 +2690,18 @@ type Group struct {
 	// found within a bounded number of reads.
 	OldestAddress uint64 `protobuf:"varint,24,opt,name=oldest_address,json=oldestAddress,proto3" json:"oldest_address,omitempty"`
 	OldestAgeMs   uint64 `protobuf:"varint,25,opt,name=oldest_age_ms,json=oldestAgeMs,proto3" json:"oldest_age_ms,omitempty"`
-	// In a queue of several partitions, when all were asked for: the group in each. Counters above are their sums, everything
-	// else is the first one's.
+	// The group in each partition, if the queue has several and the request named none. The counters above are then sums,
+	// and the other fields are those of the first partition.
 	Partitions []*Group `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Partition  uint32   `protobuf:"varint,27,opt,name=partition,proto3" json:"partition,omitempty"`
 	// Dead letters that are on their way to the dead-letter queue, or wait for it; they are among the dead.
 	Exports uint64 `protobuf:"varint,30,opt,name=exports,proto3" json:"exports,omitempty"`
-	// Why they do not go on; absent while they do. Known at the home only.
+	// Why dead letters cannot move to the dead-letter queue; absent if they can. Only the home knows this.
 	Parked *ParkedExport `protobuf:"bytes,31,opt,name=parked,proto3" json:"parked,omitempty"`
 	// A home has not answered. In its partition only the leases that the home has recorded count as in flight, and
 	// waiting_receives and parked are left out.
 	HomeUnheard bool `protobuf:"varint,32,opt,name=home_unheard,json=homeUnheard,proto3" json:"home_unheard,omitempty"`
-	// The group's messages by state. Absent if the host cannot tell.
+	// The group's message counts by state. Absent if the host does not know them.
 	Account *GroupAccount `protobuf:"bytes,33,opt,name=account,proto3" json:"account,omitempty"`
 	// The messages that the group's filter has kept out.
 	Skipped uint64 `protobuf:"varint,34,opt,name=skipped,proto3" json:"skipped,omitempty"`
@@ -2967,13 +2972,13 @@ func (x *Group) GetSifting() bool {
 	return false
 }
 
-// The messages that a group has not finished, each in one state; docs/message-life.md defines the states. The first
-// five add up to Group.unfinished.
+// GroupAccount counts a group's unfinished messages by state; docs/message-life.md defines the states. The first five
+// counts add up to Group.unfinished.
 type GroupAccount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A receive may get them now, unless a pause or a limit holds the group up.
+	// A receive may get them now, unless the group is paused or at a limit.
 	Ready uint64 `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
-	// Consumers hold them.
+	// They are leased to consumers.
 	InFlight uint64 `protobuf:"varint,2,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	// They have failed, and wait for the end of their backoff.
 	Retrying uint64 `protobuf:"varint,3,opt,name=retrying,proto3" json:"retrying,omitempty"`
@@ -2986,7 +2991,7 @@ type GroupAccount struct {
 	LookAheadFull bool `protobuf:"varint,7,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
 	// The messages are too large or too many to read all their keys, so ready and blocked are divided by a sample.
 	Estimated bool `protobuf:"varint,8,opt,name=estimated,proto3" json:"estimated,omitempty"`
-	// Those of ready that must wait for a rate, a limit of their key, or a hold.
+	// The ready messages that must wait for a rate limit, a per-key limit, or a hold.
 	Throttled uint64 `protobuf:"varint,9,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	// The unfinished messages of each priority above 0, in whatever state.
 	ByPriority    map[uint32]uint64 `protobuf:"bytes,10,rep,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
@@ -3101,7 +3106,7 @@ type ParkedExport struct {
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Text  string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	ForMs uint64                 `protobuf:"varint,4,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
-	// The dead letter that waits in front, and the queue that the group names.
+	// The first dead letter that waits, and the group's dead-letter queue.
 	Address         uint64 `protobuf:"varint,5,opt,name=address,proto3" json:"address,omitempty"`
 	DeadLetterQueue string `protobuf:"bytes,6,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -3482,7 +3487,8 @@ type DeleteGroupRequest struct {
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Absent: all.
 	Partition *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Only a group that has this id, and only from a partition that is not open yet: for hosts that let a queue grow. 0: any.
+	// Used by hosts while they add partitions: deletes only a group with this id, and only from a partition that is not
+	// in use yet. 0: any.
 	Id            uint64 `protobuf:"varint,4,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3965,11 +3971,11 @@ type Message struct {
 	LeaseMs         uint64 `protobuf:"varint,8,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	ProducerId      uint64 `protobuf:"varint,9,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	Seq             uint64 `protobuf:"varint,10,opt,name=seq,proto3" json:"seq,omitempty"`
-	// When it was first handed out, as far as this home has seen.
+	// When the message was first delivered, as far as this home knows.
 	FirstDeliveredUnixMs uint64 `protobuf:"varint,11,opt,name=first_delivered_unix_ms,json=firstDeliveredUnixMs,proto3" json:"first_delivered_unix_ms,omitempty"`
-	// Redrives.
+	// How often the message has been redriven.
 	Round uint32 `protobuf:"varint,12,opt,name=round,proto3" json:"round,omitempty"`
-	// Why it came back; empty if it did not.
+	// Why the previous delivery failed; empty if there was none.
 	LastFailure   string `protobuf:"bytes,13,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	Partition     uint32 `protobuf:"varint,14,opt,name=partition,proto3" json:"partition,omitempty"`
 	Priority      uint32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
@@ -4189,8 +4195,8 @@ type ReceiveResponse struct {
 	Elsewhere []*PartitionHome `protobuf:"bytes,3,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// As in PublishResponse.
 	Partitions uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// A sentence for people. It comes if the receive has created the default group beside named groups, and again until
-	// the default group has acked a message: a default group that nobody consumes keeps every message.
+	// A warning for people. It is set if the receive has created the default group beside named groups, and until the
+	// default group has acked a message. A default group that nobody consumes keeps every message.
 	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	// Set beside elsewhere if every partition that this host serves has refused with GROUP_PAUSED or CONSUMER_LIMIT.
 	HeldUp        *ErrorDetail `protobuf:"bytes,6,opt,name=held_up,json=heldUp,proto3" json:"held_up,omitempty"`
@@ -4275,9 +4281,10 @@ type ClaimIdleRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Empty means $default.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// Who gets the messages; counts as in a receive.
+	// The consumer that gets the messages; its limits apply as in a receive.
 	Consumer string `protobuf:"bytes,3,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	// How long ago a lease was handed out, extended, or taken over from another home: 0 to 12 h. 0 claims every lease.
+	// The minimum time since a lease was granted, extended, or taken over from another home: 0 to 12 h. 0 claims every
+	// lease.
 	MinIdleMs uint64 `protobuf:"varint,4,opt,name=min_idle_ms,json=minIdleMs,proto3" json:"min_idle_ms,omitempty"`
 	// 1 to 1,000; 0 means 1. Those idle longest come first.
 	MaxMessages uint32 `protobuf:"varint,5,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
@@ -4461,15 +4468,15 @@ type AckRequest struct {
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	// Absent: those of the receipts, and the call may go to any full host when there are several.
+	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
 	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host carries the call to the home.
+	// Any full host forwards the call to the home.
 	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ConsumeSettle.
 	Patient bool `protobuf:"varint,6,opt,name=patient,proto3" json:"patient,omitempty"`
-	// A receipt of an earlier home counts too, if nobody has had the message since.
+	// Also accepts a receipt from an earlier home, if the message has not been delivered since.
 	AcrossHomes bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
-	// A lease that has run out is refused, even if nobody has had the message since.
+	// Refuses a lease that has run out, even if the message has not been delivered since.
 	LiveLease     bool `protobuf:"varint,8,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4568,9 +4575,9 @@ type NackRequest struct {
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	DelayMs  *uint64                `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	Reason   string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Absent: those of the receipts, and the call may go to any full host when there are several.
+	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
 	Partition *uint32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host carries the call to the home.
+	// Any full host forwards the call to the home.
 	Forward       bool `protobuf:"varint,7,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4660,20 +4667,20 @@ type ReleaseRequest struct {
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	// Absent: those of the receipts, and the call may go to any full host when there are several.
+	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
 	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host carries the call to the home.
+	// Any full host forwards the call to the home.
 	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	// The leases last until they run out, and then count no attempt.
 	AtLeaseEnd bool `protobuf:"varint,6,opt,name=at_lease_end,json=atLeaseEnd,proto3" json:"at_lease_end,omitempty"`
 	// In place of receipts: the name of a consumer that stops. A single active consumer gives up its place, in every
 	// partition if none is named. A stream that is closed in good order does this by itself.
 	Leaving string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	// The messages come again after so long: up to the queue's max_delay_ms or 12 h, whichever is longer.
+	// The messages are redelivered after this long: up to the queue's max_delay_ms or 12 h, whichever is longer.
 	DelayMs uint64 `protobuf:"varint,8,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
-	// "key" or "group": nothing of each message's key, or of the group in each message's partition, is handed out during
-	// delay_ms, which is then 1 ms to 12 h. "key" needs key order, a fair group or a limit per key. A hold ends with its
-	// home.
+	// "key" or "group": puts each message's key, or the group in each message's partition, on hold. Nothing on hold is
+	// delivered during delay_ms, which must then be 1 ms to 12 h. "key" needs key order, a fair group or a limit per key.
+	// A hold ends if the group's home changes.
 	Hold string `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	// No consumer has got the messages, so they do not count against a rate.
 	Unsent        bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
@@ -4787,9 +4794,9 @@ type RejectRequest struct {
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	Reason   string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Absent: those of the receipts, and the call may go to any full host when there are several.
+	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
 	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host carries the call to the home.
+	// Any full host forwards the call to the home.
 	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4873,9 +4880,9 @@ type ExtendRequest struct {
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	LeaseMs  uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Absent: those of the receipts, and the call may go to any full host when there are several.
+	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
 	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host carries the call to the home.
+	// Any full host forwards the call to the home.
 	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4961,10 +4968,11 @@ type SettleResult struct {
 	Name    string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Text    string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Address uint64 `protobuf:"varint,4,opt,name=address,proto3" json:"address,omitempty"`
-	// True when it had been finished before.
+	// True if the message was already finished.
 	Already bool   `protobuf:"varint,5,opt,name=already,proto3" json:"already,omitempty"`
 	Effect  Effect `protobuf:"varint,6,opt,name=effect,proto3,enum=tierq.v1.Effect" json:"effect,omitempty"`
-	// Of a release with a delay: when the message may come again. A host that does not know such delays leaves it 0.
+	// For a release with a delay, when the message may be redelivered. A host that does not support such delays leaves it
+	// 0.
 	NotBeforeUnixMs uint64 `protobuf:"varint,7,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -5100,8 +5108,8 @@ type PublishStreamResponse struct {
 	//	*PublishStreamResponse_Published
 	//	*PublishStreamResponse_Refused
 	Outcome isPublishStreamResponse_Outcome `protobuf_oneof:"outcome"`
-	// How long the host took, from reading the request to this answer, in microseconds, at least 1. The rest of the time that a client
-	// measures is the way; 0: the host does not say.
+	// How long the host took from reading the request to this answer, in microseconds; at least 1, or 0 if unknown. The
+	// rest of the latency that a client measures is spent in the network.
 	ServedUs uint32 `protobuf:"varint,3,opt,name=served_us,json=servedUs,proto3" json:"served_us,omitempty"`
 	// The request that this answers, counted from 1, if the stream has `Tierq-Answers: numbered`. 0: the oldest
 	// unanswered request.
@@ -5203,15 +5211,16 @@ type ConsumeStart struct {
 	Consumer string `protobuf:"bytes,3,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	// Overrides the group's lease.
 	LeaseMs *uint64 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
-	// The window: how much may be out unsettled. 0 means 256 messages, 2 MiB. One message is sent whatever its size.
+	// The window (prefetch): how much may be unsettled at once. 0 means 256 messages and 2 MiB. One message is sent
+	// whatever its size.
 	WindowMessages uint32 `protobuf:"varint,5,opt,name=window_messages,json=windowMessages,proto3" json:"window_messages,omitempty"`
 	WindowBytes    uint32 `protobuf:"varint,6,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
 	// Without `forward` it must be named when the queue has several: a consumer has a stream for each.
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// How many messages the consumer works on at once, in the order in which they come. When it breaks off, the leases of what is
-	// behind them run out without counting. 0: all count.
+	// How many messages the consumer works on at once, in order of delivery. If the stream breaks, only that many leases
+	// count an attempt when they run out. 0: all leases count.
 	Handlers uint32 `protobuf:"varint,8,opt,name=handlers,proto3" json:"handlers,omitempty"`
-	// Any full host serves the stream from the homes, of all partitions if none is named. The stream goes on when a
+	// Any full host serves the stream from the homes, of all partitions if none is named. The stream continues when a
 	// home changes.
 	Forward bool `protobuf:"varint,9,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ReceiveRequest.
@@ -5327,17 +5336,17 @@ type ConsumeSettle struct {
 	// ack, nack, release, reject, extend.
 	Kind     string   `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	Receipts []string `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	// Of a nack or a release.
+	// For a nack or a release.
 	DelayMs *uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	Reason  string  `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	LeaseMs uint64  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Of an ack: nobody waits for the answer, so the home may let it wait for others, for up to 10 ms after those before, or 20 ms
-	// while a command of acks is in flight. The window has room for the next messages all the same.
+	// For an ack whose answer nobody waits for. The home may batch it with other acks for up to 10 ms, or 20 ms while
+	// another batch is in flight. The ack frees room in the window at once.
 	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
-	// Of an ack, as in AckRequest.
+	// For an ack, as in AckRequest.
 	AcrossHomes bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
 	LiveLease   bool `protobuf:"varint,9,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
-	// Of a release, as in ReleaseRequest.
+	// For a release, as in ReleaseRequest.
 	Hold          string `protobuf:"bytes,10,opt,name=hold,proto3" json:"hold,omitempty"`
 	Unsent        bool   `protobuf:"varint,11,opt,name=unsent,proto3" json:"unsent,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5613,7 +5622,7 @@ type ConsumeRequest_Settle struct {
 }
 
 type ConsumeRequest_Drain struct {
-	// Stop sending; what is out may still be settled.
+	// Stops the deliveries. Messages that are already leased may still be settled.
 	Drain bool `protobuf:"varint,3,opt,name=drain,proto3,oneof"`
 }
 
@@ -5804,11 +5813,12 @@ func (x *ConsumeSettled) GetResults() []*SettleResult {
 	return nil
 }
 
-// ConsumeWindowed says that a window is in force: nothing comes any more under the one before it, but what is on its way.
+// ConsumeWindowed confirms a new window. Only messages that are already in transit can still arrive under the previous
+// one.
 type ConsumeWindowed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The messages that were handed out before, since the stream began: those that are still missing are on their way.
+	// The number of messages that the stream has delivered so far. Any that the consumer has not seen are in transit.
 	Handed        uint64 `protobuf:"varint,2,opt,name=handed,proto3" json:"handed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5975,7 +5985,7 @@ type ConsumeResponse_Windowed struct {
 }
 
 type ConsumeResponse_Partitions struct {
-	// The queue has so many partitions now: more than the consumer was told before.
+	// The queue's number of partitions, which has increased.
 	Partitions uint32 `protobuf:"varint,5,opt,name=partitions,proto3,oneof"`
 }
 
@@ -6000,7 +6010,7 @@ type DeadLetter struct {
 	Headers            []*Header              `protobuf:"bytes,7,rep,name=headers,proto3" json:"headers,omitempty"`
 	Key                []byte                 `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	Partition          uint32                 `protobuf:"varint,9,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Its place on the way to the dead-letter queue; 0: it stays here.
+	// The dead letter's position in the line for the dead-letter queue; 0 if it stays in the group.
 	ExportNumber uint64 `protobuf:"varint,12,opt,name=export_number,json=exportNumber,proto3" json:"export_number,omitempty"`
 	// pending: it waits, and can be redriven and purged; exporting: it is being published to target_shard, and cannot; empty:
 	// it stays here.
@@ -6139,10 +6149,11 @@ type ListDeadLettersRequest struct {
 	FromAddress uint64                 `protobuf:"varint,3,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Only those whose reason begins so, and that have been dead for so long at least.
+	// Selects the dead letters whose reason has this prefix, and that have been dead for at least this long.
 	ReasonPrefix string `protobuf:"bytes,5,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64 `protobuf:"varint,6,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition at from_address. Addresses name one partition's.
+	// Absent: all, one after the other, beginning with from_partition at from_address. A list of addresses applies to one
+	// partition.
 	Partition     *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	FromPartition uint32  `protobuf:"varint,8,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6238,9 +6249,9 @@ func (x *ListDeadLettersRequest) GetFromPartition() uint32 {
 type ListDeadLettersResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	DeadLetters []*DeadLetter          `protobuf:"bytes,1,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// Go on from here; 0: the end.
+	// Continue from here; 0: the end.
 	NextAddress uint64 `protobuf:"varint,2,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
-	// The partition that next_address is of, when none was named.
+	// The partition of next_address, if the request named none.
 	NextPartition uint32 `protobuf:"varint,3,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6303,16 +6314,17 @@ type RedriveDeadLettersRequest struct {
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Empty: all.
 	Addresses []uint64 `protobuf:"varint,3,rep,packed,name=addresses,proto3" json:"addresses,omitempty"`
-	// Without addresses: which ones, from which address on, and how many at most (0: no limit).
+	// Without addresses: the selection, the address to start from, and the maximum number (0: no limit).
 	ReasonPrefix string `protobuf:"bytes,4,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64 `protobuf:"varint,5,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
 	FromAddress  uint64 `protobuf:"varint,6,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	Limit        uint64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// At most so many a second; 0: no limit.
+	// The maximum number a second; 0: no limit.
 	RatePerSecond uint32 `protobuf:"varint,8,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Count only.
 	DryRun bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition at from_address. Addresses name one partition's.
+	// Absent: all, one after the other, beginning with from_partition at from_address. A list of addresses applies to one
+	// partition.
 	Partition     *uint32 `protobuf:"varint,10,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	FromPartition uint32  `protobuf:"varint,11,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6430,11 +6442,11 @@ type RedriveDeadLettersResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Redriven uint64                 `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
 	Skipped  uint64                 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// The limit or the call's time ended it: go on from here. 0: the end.
+	// Where to continue, if the limit or the call's deadline ended the call. 0: the end.
 	NextAddress uint64 `protobuf:"varint,3,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
-	// With dry_run: how many would have been.
+	// With dry_run, how many dead letters the call would have changed.
 	Matched uint64 `protobuf:"varint,4,opt,name=matched,proto3" json:"matched,omitempty"`
-	// The partition that next_address is of, when none was named.
+	// The partition of next_address, if the request named none.
 	NextPartition uint32 `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6510,13 +6522,14 @@ type PurgeDeadLettersRequest struct {
 	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group     string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Addresses []uint64               `protobuf:"varint,3,rep,packed,name=addresses,proto3" json:"addresses,omitempty"`
-	// As of RedriveDeadLettersRequest.
+	// As in RedriveDeadLettersRequest.
 	ReasonPrefix string `protobuf:"bytes,4,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64 `protobuf:"varint,5,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
 	FromAddress  uint64 `protobuf:"varint,6,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	Limit        uint64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	DryRun       bool   `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition at from_address. Addresses name one partition's.
+	// Absent: all, one after the other, beginning with from_partition at from_address. A list of addresses applies to one
+	// partition.
 	Partition     *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	FromPartition uint32  `protobuf:"varint,10,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6628,7 +6641,7 @@ type PurgeDeadLettersResponse struct {
 	Purged      uint64                 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
 	NextAddress uint64                 `protobuf:"varint,2,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	Matched     uint64                 `protobuf:"varint,3,opt,name=matched,proto3" json:"matched,omitempty"`
-	// The partition that next_address is of, when none was named.
+	// The partition of next_address, if the request named none.
 	NextPartition uint32 `protobuf:"varint,4,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6705,8 +6718,8 @@ type Host struct {
 	SilentMs uint64 `protobuf:"varint,7,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	// api is empty because the host's file has an unspecified address, such as 0.0.0.0:7188.
 	ApiUnspecified bool `protobuf:"varint,8,opt,name=api_unspecified,json=apiUnspecified,proto3" json:"api_unspecified,omitempty"`
-	// The hosts that are alive, and of which nothing arrives at this host's Raft port or peer port. Two hosts have no
-	// vote in each other's elections while either lists the other in raft_cut_from.
+	// The live hosts from which nothing arrives at this host's Raft port or peer port. Two hosts cannot vote for each
+	// other while either lists the other in raft_cut_from.
 	RaftCutFrom []uint64 `protobuf:"varint,9,rep,packed,name=raft_cut_from,json=raftCutFrom,proto3" json:"raft_cut_from,omitempty"`
 	PeerCutFrom []uint64 `protobuf:"varint,10,rep,packed,name=peer_cut_from,json=peerCutFrom,proto3" json:"peer_cut_from,omitempty"`
 	// The host's last process has refused to run. The event host-refused has its reason.
@@ -6715,14 +6728,14 @@ type Host struct {
 	ColdBehind uint32 `protobuf:"varint,12,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
 	// The host is alive, and still compares its cold replicas with the others, so cold_behind may rise.
 	ColdComparing bool `protobuf:"varint,13,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
-	// What the fleet holds of the host, from the reports of all hosts: healthy, slow, stalled, cut-off or gone. A host
-	// that only other hosts hear is not alive, and not gone.
+	// The host's health, judged from the reports of all hosts: healthy, slow, stalled, cut-off or gone. A host that only
+	// other hosts can reach counts as neither alive nor gone.
 	Health string `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
 	// The part that makes the host slow, stalled or cut off: disk, engine or links.
 	HealthCause string `protobuf:"bytes,15,opt,name=health_cause,json=healthCause,proto3" json:"health_cause,omitempty"`
-	// How long a stalled host has stood still, or how long a write or a round trip of a slow host takes.
+	// How long a stalled host has made no progress, or how long a write or a round trip of a slow host takes.
 	HealthDelayMs uint64 `protobuf:"varint,16,opt,name=health_delay_ms,json=healthDelayMs,proto3" json:"health_delay_ms,omitempty"`
-	// The host is healthy, but was sick a short time ago. Its leaders and homes have not returned yet.
+	// The host is healthy, but was degraded recently. Its leaders and homes have not returned yet.
 	Recovering bool `protobuf:"varint,17,opt,name=recovering,proto3" json:"recovering,omitempty"`
 	// The hosts whose calls reach this host's peer port through a third host. They are in peer_cut_from too.
 	PeerRelays []*PeerRelay `protobuf:"bytes,18,rep,name=peer_relays,json=peerRelays,proto3" json:"peer_relays,omitempty"`
@@ -7366,7 +7379,7 @@ func (x *ShardDigestResponse) GetReplicas() []*ReplicaDigest {
 type BenchProposeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Bytes of a message; messages a command; commands in flight; how long.
+	// The size of a message, the messages in a command, the commands in flight, and the duration.
 	MessageBytes  uint32 `protobuf:"varint,2,opt,name=message_bytes,json=messageBytes,proto3" json:"message_bytes,omitempty"`
 	Batch         uint32 `protobuf:"varint,3,opt,name=batch,proto3" json:"batch,omitempty"`
 	InFlight      uint32 `protobuf:"varint,4,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
@@ -7524,8 +7537,8 @@ type PurgeQueueRequest struct {
 	// Purge everything up to here. Exactly one of to_address and all is given.
 	ToAddress uint64 `protobuf:"varint,3,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
 	All       bool   `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
-	// Repeating a purge with the same operation id removes nothing that the first one has not; 0 lets the host choose
-	// one. It is remembered for 24 hours.
+	// Repeating a purge with the same operation id removes no further messages; 0 lets the host choose an id. An id is
+	// remembered for 24 hours.
 	OperationId   uint64 `protobuf:"varint,5,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7662,8 +7675,7 @@ func (x *PurgeQueueResponse) GetRepeated() bool {
 type ConfigureQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// All options; a zero means the default. options.version names the version that the change was decided on, as
-	// DescribeQueue tells it.
+	// All options; a zero means the default. options.version must be the version that DescribeQueue returned.
 	Options *QueueOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	// In place of options: replaces all labels.
 	NewLabels     *QueueLabels `protobuf:"bytes,3,opt,name=new_labels,json=newLabels,proto3" json:"new_labels,omitempty"`
@@ -7725,7 +7737,7 @@ func (x *ConfigureQueueRequest) GetNewLabels() *QueueLabels {
 type QueueLabels struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Labels map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The labels_version that the change was decided on, as DescribeQueue tells it.
+	// The labels_version that DescribeQueue returned.
 	Version       uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7822,9 +7834,9 @@ func (x *ConfigureQueueResponse) GetQueue() *Queue {
 type GrowQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// That there shall be in all; not with cancel.
+	// The new total number of partitions; not with cancel.
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// Takes away those that are not open yet.
+	// Removes the new partitions that are not in use yet.
 	Cancel        bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8014,21 +8026,21 @@ func (x *ListGrowthsResponse) GetGrowths() []*Growth {
 	return nil
 }
 
-// Growth is a queue on its way to more partitions.
+// Growth is the progress of adding partitions to a queue.
 type Growth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	From  uint32                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	To    uint32                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	// shards: each new one needs a leader and its witness; groups: they are made in the new partitions; last-look: the partitions are open,
-	// and the groups are looked at once more.
+	// shards: each new partition needs a leader and its witness; groups: the groups are being created in the new
+	// partitions; last-look: the partitions are in use, and the groups are checked once more.
 	Phase string `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
-	// When it began, by the clock of the host that was asked for it, and for how long it has been under way; 0: not known.
+	// When the change began, by the clock of the host that got the request, and how long it has taken; 0 if unknown.
 	BeganUnixMs uint64 `protobuf:"varint,5,opt,name=began_unix_ms,json=beganUnixMs,proto3" json:"began_unix_ms,omitempty"`
 	ForMs       uint64 `protobuf:"varint,6,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
-	// Why it does not go on; empty: it does, as far as is known.
+	// What the change waits for; empty if nothing is known to block it.
 	Waits string `protobuf:"bytes,7,opt,name=waits,proto3" json:"waits,omitempty"`
-	// The shard that it waits for, and its partition to be; 0: none.
+	// The shard that the change waits for, and that shard's future partition; 0: none.
 	Shard     uint64 `protobuf:"varint,8,opt,name=shard,proto3" json:"shard,omitempty"`
 	Partition uint32 `protobuf:"varint,9,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The host that does the work; 0: the catalog has no leader.
@@ -8320,7 +8332,7 @@ type ConfigureGroupRequest struct {
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// All of the policy; a zero means the default.
 	Config *GroupConfig `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
-	// The config version that the change was decided on, as ListGroups tells it.
+	// The config version that ListGroups returned.
 	ExpectedVersion uint64 `protobuf:"varint,4,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
 	// Absent: all.
 	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
@@ -8651,7 +8663,7 @@ type ListConsumersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// List what each holds, the first 1,000 by address.
+	// Also lists each consumer's leased messages: the first 1,000 by address.
 	WithMessages bool `protobuf:"varint,3,opt,name=with_messages,json=withMessages,proto3" json:"with_messages,omitempty"`
 	// Absent: all.
 	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
@@ -8721,7 +8733,7 @@ type HeldMessage struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Address uint64                 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Since it was handed out, and until the lease ends.
+	// The time since the delivery, and the time until the lease ends.
 	HeldMs        uint64 `protobuf:"varint,3,opt,name=held_ms,json=heldMs,proto3" json:"held_ms,omitempty"`
 	LeftMs        uint64 `protobuf:"varint,4,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"`
 	Partition     uint32 `protobuf:"varint,5,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -8960,10 +8972,12 @@ type ExplainGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// A message; or a key: its head with key order, and else its limits; or neither, for the group as a whole.
+	// What to explain. Give an address for one message, or neither field for the whole group. A key explains the key's
+	// first message in a queue with key order, and otherwise the key's limits.
 	Address uint64 `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	Key     []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	// An address needs it when the queue has several; a key has its own. Absent for a group as a whole: all.
+	// Required with an address if the queue has several partitions. A key determines its own partition. If absent for a
+	// whole group: all.
 	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9048,18 +9062,18 @@ type ExplainGroupResponse struct {
 	Reason   string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// When it may be delivered again (retrying) or for the first time (delayed), or when a rate or a hold lets it go.
 	NotBeforeUnixMs uint64 `protobuf:"varint,6,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
-	// Of a recorded lease.
+	// The end of the lease, if the lease has been replicated.
 	LeaseDeadlineUnixMs uint64 `protobuf:"varint,7,opt,name=lease_deadline_unix_ms,json=leaseDeadlineUnixMs,proto3" json:"lease_deadline_unix_ms,omitempty"`
 	LeaseConsumer       string `protobuf:"bytes,8,opt,name=lease_consumer,json=leaseConsumer,proto3" json:"lease_consumer,omitempty"`
 	// The message of the same key that must be finished first; for a whole group, the first that fills the look-ahead.
 	BlockedBy uint64 `protobuf:"varint,9,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	Key       []byte `protobuf:"bytes,10,opt,name=key,proto3" json:"key,omitempty"`
-	// Messages of the key behind its head, as far as was looked.
+	// How many messages of the key follow its first one, among those that were searched.
 	Behind uint64 `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`
 	// The group at its home.
 	HomeHost uint64 `protobuf:"varint,12,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
 	Epoch    uint64 `protobuf:"varint,13,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// open, waiting, or why the home may not hand out.
+	// open, waiting, or why the home may not deliver.
 	HomeState string `protobuf:"bytes,14,opt,name=home_state,json=homeState,proto3" json:"home_state,omitempty"`
 	// Ready, in_flight, retrying, blocked_messages and dead are those of account.
 	Ready           uint64 `protobuf:"varint,15,opt,name=ready,proto3" json:"ready,omitempty"`
@@ -9478,7 +9492,7 @@ type ListDelayedRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Absent: all, in one order.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Go on behind this place.
+	// Continue after this position.
 	After *DelayedPosition `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit      uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -9564,9 +9578,9 @@ func (x *ListDelayedRequest) GetCount() bool {
 type ListDelayedResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*DelayedMessage      `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// Go on from here; absent: the end.
+	// Continue from here; absent: the end.
 	Next *DelayedPosition `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
-	// All that are in the delayed index, due ones that some group has not finished included.
+	// All messages in the index of delays, including due ones that some group has not finished.
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	// With count: the messages that are not due yet, from `after` on. A partition stops counting at 1,048,576.
 	NotDue        uint64 `protobuf:"varint,4,opt,name=not_due,json=notDue,proto3" json:"not_due,omitempty"`
@@ -9635,10 +9649,10 @@ func (x *ListDelayedResponse) GetNotDue() uint64 {
 type CancelDelayedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Must be named when there are several.
+	// Required if the queue has several partitions.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	Address   uint64  `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
-	// What it was decided on: refused when the message has been rescheduled since. 0: whatever it is now.
+	// The call is refused if the message is no longer due at this time. 0: no check.
 	ExpectedVisibleUnixMs uint64 `protobuf:"varint,4,opt,name=expected_visible_unix_ms,json=expectedVisibleUnixMs,proto3" json:"expected_visible_unix_ms,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
@@ -9705,7 +9719,7 @@ func (x *CancelDelayedRequest) GetExpectedVisibleUnixMs() uint64 {
 type RescheduleDelayedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Must be named when there are several.
+	// Required if the queue has several partitions.
 	Partition             *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	Address               uint64  `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	ExpectedVisibleUnixMs uint64  `protobuf:"varint,4,opt,name=expected_visible_unix_ms,json=expectedVisibleUnixMs,proto3" json:"expected_visible_unix_ms,omitempty"`
@@ -9842,7 +9856,7 @@ type BrowseRequest struct {
 	FromAddress uint64 `protobuf:"varint,3,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Bodies are cut to so many bytes; absent means whole.
+	// Bodies are truncated to this many bytes; absent means whole.
 	MaxBodyBytes *uint32 `protobuf:"varint,5,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
 	// With no partition named: where to begin.
 	FromPartition uint32 `protobuf:"varint,6,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
@@ -10087,9 +10101,9 @@ func (x *BrowsedMessage) GetUnmatched() bool {
 type BrowseResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*BrowsedMessage      `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// Go on from here; 0: the end.
+	// Continue from here; 0: the end.
 	NextAddress uint64 `protobuf:"varint,2,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
-	// The partition that next_address is of, when none was named.
+	// The partition of next_address, if the request named none.
 	NextPartition uint32 `protobuf:"varint,3,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	// Present if the request has a filter, and the host has applied it.
 	Count         *FilterCount `protobuf:"bytes,4,opt,name=count,proto3" json:"count,omitempty"`
@@ -10211,7 +10225,7 @@ func (x *FilterCount) GetMatched() uint64 {
 type LookupPublishRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Must be named when there are several.
+	// Required if the queue has several partitions.
 	Partition     *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	ProducerId    uint64  `protobuf:"varint,3,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	Seq           uint64  `protobuf:"varint,4,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -10279,8 +10293,8 @@ func (x *LookupPublishRequest) GetSeq() uint64 {
 
 type LookupPublishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stored, not-stored (it can still be published), forgotten (below the producer's window: nobody can tell), or
-	// unknown-producer (it never published, or was forgotten).
+	// stored, not-stored (it can still be published), forgotten (the seq is too old to know), or unknown-producer (it
+	// never published, or was forgotten).
 	Outcome string `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Address uint64 `protobuf:"varint,2,opt,name=address,proto3" json:"address,omitempty"`
 	// The message can still be read.

@@ -56,13 +56,13 @@ const (
 type AccessServiceClient interface {
 	// ListTenants lists the tenants with their quotas and use.
 	ListTenants(context.Context, *connect.Request[v1.ListTenantsRequest]) (*connect.Response[v1.ListTenantsResponse], error)
-	// PutTenant makes a tenant, or replaces its quotas.
+	// PutTenant creates a tenant, or replaces its quotas.
 	PutTenant(context.Context, *connect.Request[v1.PutTenantRequest]) (*connect.Response[v1.PutTenantResponse], error)
 	// DeleteTenant removes a tenant that has no queues, and its tokens.
 	DeleteTenant(context.Context, *connect.Request[v1.DeleteTenantRequest]) (*connect.Response[v1.DeleteTenantResponse], error)
 	// ListTokens lists the tokens without their secrets.
 	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
-	// CreateToken makes a token. The fleet keeps only its hash.
+	// CreateToken creates a token. The fleet keeps only its hash.
 	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
 	// RevokeToken ends a token: a host that has heard of the revocation refuses new calls, and within about a second
 	// ends the token's streams and waiting receives with AUTH_FAILED.
@@ -163,13 +163,13 @@ func (c *accessServiceClient) RevokeToken(ctx context.Context, req *connect.Requ
 type AccessServiceHandler interface {
 	// ListTenants lists the tenants with their quotas and use.
 	ListTenants(context.Context, *connect.Request[v1.ListTenantsRequest]) (*connect.Response[v1.ListTenantsResponse], error)
-	// PutTenant makes a tenant, or replaces its quotas.
+	// PutTenant creates a tenant, or replaces its quotas.
 	PutTenant(context.Context, *connect.Request[v1.PutTenantRequest]) (*connect.Response[v1.PutTenantResponse], error)
 	// DeleteTenant removes a tenant that has no queues, and its tokens.
 	DeleteTenant(context.Context, *connect.Request[v1.DeleteTenantRequest]) (*connect.Response[v1.DeleteTenantResponse], error)
 	// ListTokens lists the tokens without their secrets.
 	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
-	// CreateToken makes a token. The fleet keeps only its hash.
+	// CreateToken creates a token. The fleet keeps only its hash.
 	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
 	// RevokeToken ends a token: a host that has heard of the revocation refuses new calls, and within about a second
 	// ends the token's streams and waiting receives with AUTH_FAILED.

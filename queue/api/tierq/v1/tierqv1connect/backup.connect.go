@@ -40,8 +40,8 @@ const (
 
 // BackupServiceClient is a client for the tierq.v1.BackupService service.
 type BackupServiceClient interface {
-	// HoldLetters begins, renews or ends a hold. While it stands, no export, redrive or move task takes a message out of
-	// the held queues. A hold that is not renewed for 20 s ends. The call may be repeated.
+	// HoldLetters begins, renews or ends a hold. During a hold, no dead letter, redrive or move task moves a message out
+	// of the named queues. A hold that is not renewed for 20 s ends. The call may be repeated.
 	HoldLetters(context.Context, *connect.Request[v1.HoldLettersRequest]) (*connect.Response[v1.HoldLettersResponse], error)
 }
 
@@ -77,8 +77,8 @@ func (c *backupServiceClient) HoldLetters(ctx context.Context, req *connect.Requ
 
 // BackupServiceHandler is an implementation of the tierq.v1.BackupService service.
 type BackupServiceHandler interface {
-	// HoldLetters begins, renews or ends a hold. While it stands, no export, redrive or move task takes a message out of
-	// the held queues. A hold that is not renewed for 20 s ends. The call may be repeated.
+	// HoldLetters begins, renews or ends a hold. During a hold, no dead letter, redrive or move task moves a message out
+	// of the named queues. A hold that is not renewed for 20 s ends. The call may be repeated.
 	HoldLetters(context.Context, *connect.Request[v1.HoldLettersRequest]) (*connect.Response[v1.HoldLettersResponse], error)
 }
 

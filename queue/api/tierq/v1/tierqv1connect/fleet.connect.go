@@ -58,25 +58,28 @@ const (
 
 // FleetServiceClient is a client for the tierq.v1.FleetService service.
 type FleetServiceClient interface {
-	// ListHosts tells each host's state and what it has, and which replicas are being replaced, or should be and cannot.
+	// ListHosts returns each host's state and load, and the replicas that are being replaced or wait for a replacement.
 	ListHosts(context.Context, *connect.Request[v1.ListHostsRequest]) (*connect.Response[v1.ListHostsResponse], error)
-	// CreateJoinToken makes a token with which one host joins, once. The fleet keeps only its hash.
+	// CreateJoinToken creates a token with which one host joins, once. The fleet keeps only its hash.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
 	// DrainHost begins to move every replica, leader and home away from a host, or ends that.
 	DrainHost(context.Context, *connect.Request[v1.DrainHostRequest]) (*connect.Response[v1.DrainHostResponse], error)
 	// RemoveHost removes a host that has no replicas any more. Its id is never used again.
 	RemoveHost(context.Context, *connect.Request[v1.RemoveHostRequest]) (*connect.Response[v1.RemoveHostResponse], error)
-	// Rebalance plans the moves that even replicas and leaders out, and begins as many of the replicas' as may go on at once.
+	// Rebalance plans the moves that spread replicas and leaders evenly, and starts as many replica moves as may run at
+	// once.
 	Rebalance(context.Context, *connect.Request[v1.RebalanceRequest]) (*connect.Response[v1.RebalanceResponse], error)
-	// MoveLeader hands the leadership of a partition to a host that has a full replica of it.
+	// MoveLeader transfers the leadership of a partition to a host that has a full replica of it.
 	MoveLeader(context.Context, *connect.Request[v1.MoveLeaderRequest]) (*connect.Response[v1.MoveLeaderResponse], error)
-	// RebuildReplica begins to make a host's replica of a shard anew on that host: it leaves the shard, its data are removed, and a new one
-	// comes. It is refused with REPLICA_NEEDED if the others could not go on meanwhile. ListHosts tells how far it is.
+	// RebuildReplica starts rebuilding a replica on the same host: the replica leaves the shard, its data is removed, and
+	// a new replica is added. The call is refused with REPLICA_NEEDED if the shard could not work meanwhile. ListHosts
+	// shows the progress.
 	RebuildReplica(context.Context, *connect.Request[v1.RebuildReplicaRequest]) (*connect.Response[v1.RebuildReplicaResponse], error)
-	// AcceptClock reads the clock of a full host and, unless it is a dry run, makes the host take it up although it differs from the others'.
+	// AcceptClock reads the clock of a full host. Unless the call is a dry run, the host then trusts that clock although
+	// it differs from the others.
 	AcceptClock(context.Context, *connect.Request[v1.AcceptClockRequest]) (*connect.Response[v1.AcceptClockResponse], error)
-	// ListEvents tells what has happened on a full host lately: elections, levels of the quorum, moves, a full disk. A host keeps its newest 2,000,
-	// in memory; its log has them all.
+	// ListEvents returns a full host's recent events, such as elections, changes of quorum state, moves and a full disk.
+	// A host keeps the newest 2,000 in memory, and its log has them all.
 	ListEvents(context.Context, *connect.Request[v1.ListEventsRequest]) (*connect.Response[v1.ListEventsResponse], error)
 }
 
@@ -208,25 +211,28 @@ func (c *fleetServiceClient) ListEvents(ctx context.Context, req *connect.Reques
 
 // FleetServiceHandler is an implementation of the tierq.v1.FleetService service.
 type FleetServiceHandler interface {
-	// ListHosts tells each host's state and what it has, and which replicas are being replaced, or should be and cannot.
+	// ListHosts returns each host's state and load, and the replicas that are being replaced or wait for a replacement.
 	ListHosts(context.Context, *connect.Request[v1.ListHostsRequest]) (*connect.Response[v1.ListHostsResponse], error)
-	// CreateJoinToken makes a token with which one host joins, once. The fleet keeps only its hash.
+	// CreateJoinToken creates a token with which one host joins, once. The fleet keeps only its hash.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
 	// DrainHost begins to move every replica, leader and home away from a host, or ends that.
 	DrainHost(context.Context, *connect.Request[v1.DrainHostRequest]) (*connect.Response[v1.DrainHostResponse], error)
 	// RemoveHost removes a host that has no replicas any more. Its id is never used again.
 	RemoveHost(context.Context, *connect.Request[v1.RemoveHostRequest]) (*connect.Response[v1.RemoveHostResponse], error)
-	// Rebalance plans the moves that even replicas and leaders out, and begins as many of the replicas' as may go on at once.
+	// Rebalance plans the moves that spread replicas and leaders evenly, and starts as many replica moves as may run at
+	// once.
 	Rebalance(context.Context, *connect.Request[v1.RebalanceRequest]) (*connect.Response[v1.RebalanceResponse], error)
-	// MoveLeader hands the leadership of a partition to a host that has a full replica of it.
+	// MoveLeader transfers the leadership of a partition to a host that has a full replica of it.
 	MoveLeader(context.Context, *connect.Request[v1.MoveLeaderRequest]) (*connect.Response[v1.MoveLeaderResponse], error)
-	// RebuildReplica begins to make a host's replica of a shard anew on that host: it leaves the shard, its data are removed, and a new one
-	// comes. It is refused with REPLICA_NEEDED if the others could not go on meanwhile. ListHosts tells how far it is.
+	// RebuildReplica starts rebuilding a replica on the same host: the replica leaves the shard, its data is removed, and
+	// a new replica is added. The call is refused with REPLICA_NEEDED if the shard could not work meanwhile. ListHosts
+	// shows the progress.
 	RebuildReplica(context.Context, *connect.Request[v1.RebuildReplicaRequest]) (*connect.Response[v1.RebuildReplicaResponse], error)
-	// AcceptClock reads the clock of a full host and, unless it is a dry run, makes the host take it up although it differs from the others'.
+	// AcceptClock reads the clock of a full host. Unless the call is a dry run, the host then trusts that clock although
+	// it differs from the others.
 	AcceptClock(context.Context, *connect.Request[v1.AcceptClockRequest]) (*connect.Response[v1.AcceptClockResponse], error)
-	// ListEvents tells what has happened on a full host lately: elections, levels of the quorum, moves, a full disk. A host keeps its newest 2,000,
-	// in memory; its log has them all.
+	// ListEvents returns a full host's recent events, such as elections, changes of quorum state, moves and a full disk.
+	// A host keeps the newest 2,000 in memory, and its log has them all.
 	ListEvents(context.Context, *connect.Request[v1.ListEventsRequest]) (*connect.Response[v1.ListEventsResponse], error)
 }
 

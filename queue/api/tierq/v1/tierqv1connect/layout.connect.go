@@ -46,13 +46,13 @@ const (
 
 // LayoutServiceClient is a client for the tierq.v1.LayoutService service.
 type LayoutServiceClient interface {
-	// ChangeLayout gives a queue another layout while the queue is used, and tells how much is left. It is refused with
+	// ChangeLayout gives a queue another layout while the queue is used, and reports how much is left. It is refused with
 	// NO_PLACEMENT unless each voter of the layout can have a failure domain of its own.
 	ChangeLayout(context.Context, *connect.Request[v1.ChangeLayoutRequest]) (*connect.Response[v1.ChangeLayoutResponse], error)
 	// ChangeFleetLayout is ChangeLayout for all queues of all tenants, and for those that are created later without a
 	// layout of their own.
 	ChangeFleetLayout(context.Context, *connect.Request[v1.ChangeFleetLayoutRequest]) (*connect.Response[v1.ChangeLayoutResponse], error)
-	// PauseRepair keeps the fleet from making the replicas of a silent host anew. Moves that have begun go on.
+	// PauseRepair keeps the fleet from rebuilding the replicas of a silent host. Moves that have begun continue.
 	PauseRepair(context.Context, *connect.Request[v1.PauseRepairRequest]) (*connect.Response[v1.PauseRepairResponse], error)
 }
 
@@ -112,13 +112,13 @@ func (c *layoutServiceClient) PauseRepair(ctx context.Context, req *connect.Requ
 
 // LayoutServiceHandler is an implementation of the tierq.v1.LayoutService service.
 type LayoutServiceHandler interface {
-	// ChangeLayout gives a queue another layout while the queue is used, and tells how much is left. It is refused with
+	// ChangeLayout gives a queue another layout while the queue is used, and reports how much is left. It is refused with
 	// NO_PLACEMENT unless each voter of the layout can have a failure domain of its own.
 	ChangeLayout(context.Context, *connect.Request[v1.ChangeLayoutRequest]) (*connect.Response[v1.ChangeLayoutResponse], error)
 	// ChangeFleetLayout is ChangeLayout for all queues of all tenants, and for those that are created later without a
 	// layout of their own.
 	ChangeFleetLayout(context.Context, *connect.Request[v1.ChangeFleetLayoutRequest]) (*connect.Response[v1.ChangeLayoutResponse], error)
-	// PauseRepair keeps the fleet from making the replicas of a silent host anew. Moves that have begun go on.
+	// PauseRepair keeps the fleet from rebuilding the replicas of a silent host. Moves that have begun continue.
 	PauseRepair(context.Context, *connect.Request[v1.PauseRepairRequest]) (*connect.Response[v1.PauseRepairResponse], error)
 }
 

@@ -46,7 +46,7 @@ type MessageServiceClient interface {
 	// FindMessages returns the messages that match, in order of partition and address. A page may be empty and not the
 	// last. Nothing changes, and a cold partition stays cold.
 	FindMessages(context.Context, *connect.Request[v1.FindMessagesRequest]) (*connect.Response[v1.FindMessagesResponse], error)
-	// ActOnMessages retries, removes, buries or recovers messages in one group. A call may be repeated.
+	// ActOnMessages retries, removes, dead-letters or recovers messages in one group. A call may be repeated.
 	ActOnMessages(context.Context, *connect.Request[v1.ActOnMessagesRequest]) (*connect.Response[v1.ActOnMessagesResponse], error)
 }
 
@@ -97,7 +97,7 @@ type MessageServiceHandler interface {
 	// FindMessages returns the messages that match, in order of partition and address. A page may be empty and not the
 	// last. Nothing changes, and a cold partition stays cold.
 	FindMessages(context.Context, *connect.Request[v1.FindMessagesRequest]) (*connect.Response[v1.FindMessagesResponse], error)
-	// ActOnMessages retries, removes, buries or recovers messages in one group. A call may be repeated.
+	// ActOnMessages retries, removes, dead-letters or recovers messages in one group. A call may be repeated.
 	ActOnMessages(context.Context, *connect.Request[v1.ActOnMessagesRequest]) (*connect.Response[v1.ActOnMessagesResponse], error)
 }
 

@@ -56,7 +56,7 @@ const (
 type MonitorServiceClient interface {
 	// Overview returns the hosts, the findings of `tierq doctor`, and what the loss of each further host would stop.
 	Overview(context.Context, *connect.Request[v1.OverviewRequest]) (*connect.Response[v1.OverviewResponse], error)
-	// ListQueueStats returns a page of queues with their figures, filtered and sorted.
+	// ListQueueStats returns a page of queues with their metrics, filtered and sorted.
 	ListQueueStats(context.Context, *connect.Request[v1.ListQueueStatsRequest]) (*connect.Response[v1.ListQueueStatsResponse], error)
 	// GetQueueStats returns one queue with its partitions, replicas and groups, from fresh reports.
 	GetQueueStats(context.Context, *connect.Request[v1.GetQueueStatsRequest]) (*connect.Response[v1.GetQueueStatsResponse], error)
@@ -162,7 +162,7 @@ func (c *monitorServiceClient) GetSQSMessageID(ctx context.Context, req *connect
 type MonitorServiceHandler interface {
 	// Overview returns the hosts, the findings of `tierq doctor`, and what the loss of each further host would stop.
 	Overview(context.Context, *connect.Request[v1.OverviewRequest]) (*connect.Response[v1.OverviewResponse], error)
-	// ListQueueStats returns a page of queues with their figures, filtered and sorted.
+	// ListQueueStats returns a page of queues with their metrics, filtered and sorted.
 	ListQueueStats(context.Context, *connect.Request[v1.ListQueueStatsRequest]) (*connect.Response[v1.ListQueueStatsResponse], error)
 	// GetQueueStats returns one queue with its partitions, replicas and groups, from fresh reports.
 	GetQueueStats(context.Context, *connect.Request[v1.GetQueueStatsRequest]) (*connect.Response[v1.GetQueueStatsResponse], error)

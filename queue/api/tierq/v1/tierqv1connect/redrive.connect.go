@@ -52,16 +52,16 @@ const (
 
 // RedriveServiceClient is a client for the tierq.v1.RedriveService service.
 type RedriveServiceClient interface {
-	// StartRedrive begins to give a group its present dead letters again: those in the group, and the moved ones.
-	// If the same redrive is running, the answer is that one.
+	// StartRedrive starts returning a group's current dead letters to the group, both those in the group and those in its
+	// dead-letter queue. If the same redrive is already running, the call returns that one.
 	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
 	// ListRedrives returns the running redrives of a queue and the last 32 that have ended, newest first.
 	ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error)
-	// CancelRedrive asks a redrive to end, and takes nothing back. A redrive that has ended stays as it is.
+	// CancelRedrive stops a redrive, and does not undo its work. A redrive that has ended stays as it is.
 	CancelRedrive(context.Context, *connect.Request[v1.CancelRedriveRequest]) (*connect.Response[v1.CancelRedriveResponse], error)
-	// ListMovedLetters lists or counts moved letters. A call reads for about a second, so a page may be empty.
+	// ListMovedLetters lists or counts moved dead letters. A call reads for about a second, so a page may be empty.
 	ListMovedLetters(context.Context, *connect.Request[v1.ListMovedLettersRequest]) (*connect.Response[v1.ListMovedLettersResponse], error)
-	// PurgeMovedLetters removes up to 1,000 moved letters, for all groups of the dead-letter queue.
+	// PurgeMovedLetters removes up to 1,000 moved dead letters, for all groups of the dead-letter queue.
 	PurgeMovedLetters(context.Context, *connect.Request[v1.PurgeMovedLettersRequest]) (*connect.Response[v1.PurgeMovedLettersResponse], error)
 }
 
@@ -145,16 +145,16 @@ func (c *redriveServiceClient) PurgeMovedLetters(ctx context.Context, req *conne
 
 // RedriveServiceHandler is an implementation of the tierq.v1.RedriveService service.
 type RedriveServiceHandler interface {
-	// StartRedrive begins to give a group its present dead letters again: those in the group, and the moved ones.
-	// If the same redrive is running, the answer is that one.
+	// StartRedrive starts returning a group's current dead letters to the group, both those in the group and those in its
+	// dead-letter queue. If the same redrive is already running, the call returns that one.
 	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
 	// ListRedrives returns the running redrives of a queue and the last 32 that have ended, newest first.
 	ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error)
-	// CancelRedrive asks a redrive to end, and takes nothing back. A redrive that has ended stays as it is.
+	// CancelRedrive stops a redrive, and does not undo its work. A redrive that has ended stays as it is.
 	CancelRedrive(context.Context, *connect.Request[v1.CancelRedriveRequest]) (*connect.Response[v1.CancelRedriveResponse], error)
-	// ListMovedLetters lists or counts moved letters. A call reads for about a second, so a page may be empty.
+	// ListMovedLetters lists or counts moved dead letters. A call reads for about a second, so a page may be empty.
 	ListMovedLetters(context.Context, *connect.Request[v1.ListMovedLettersRequest]) (*connect.Response[v1.ListMovedLettersResponse], error)
-	// PurgeMovedLetters removes up to 1,000 moved letters, for all groups of the dead-letter queue.
+	// PurgeMovedLetters removes up to 1,000 moved dead letters, for all groups of the dead-letter queue.
 	PurgeMovedLetters(context.Context, *connect.Request[v1.PurgeMovedLettersRequest]) (*connect.Response[v1.PurgeMovedLettersResponse], error)
 }
 

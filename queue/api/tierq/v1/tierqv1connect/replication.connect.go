@@ -41,7 +41,7 @@ const (
 // ReplicationServiceClient is a client for the tierq.v1.ReplicationService service.
 type ReplicationServiceClient interface {
 	// Replicate gives every queue of one replica, of all tenants, the layout of the fleet's new queues. The fleet then
-	// adds the replicas without the caller. The call may be repeated, and tells how much is left. It is refused with
+	// adds the replicas without the caller. The call may be repeated, and reports how much is left. It is refused with
 	// NO_PLACEMENT until enough hosts have joined.
 	Replicate(context.Context, *connect.Request[v1.ReplicateRequest]) (*connect.Response[v1.ReplicateResponse], error)
 }
@@ -79,7 +79,7 @@ func (c *replicationServiceClient) Replicate(ctx context.Context, req *connect.R
 // ReplicationServiceHandler is an implementation of the tierq.v1.ReplicationService service.
 type ReplicationServiceHandler interface {
 	// Replicate gives every queue of one replica, of all tenants, the layout of the fleet's new queues. The fleet then
-	// adds the replicas without the caller. The call may be repeated, and tells how much is left. It is refused with
+	// adds the replicas without the caller. The call may be repeated, and reports how much is left. It is refused with
 	// NO_PLACEMENT until enough hosts have joined.
 	Replicate(context.Context, *connect.Request[v1.ReplicateRequest]) (*connect.Response[v1.ReplicateResponse], error)
 }

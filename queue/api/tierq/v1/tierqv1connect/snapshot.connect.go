@@ -66,17 +66,17 @@ type SnapshotServiceClient interface {
 	// SaveShard streams a partition's whole state at one index, which is not below any write that was answered before the call. It
 	// is answered by a host with a full replica.
 	SaveShard(context.Context, *connect.Request[v1.SaveShardRequest]) (*connect.ServerStreamForClient[v1.SaveShardResponse], error)
-	// BeginRestore makes the hidden queue that a restore fills.
+	// BeginRestore creates the hidden queue that a restore fills.
 	BeginRestore(context.Context, *connect.Request[v1.BeginRestoreRequest]) (*connect.Response[v1.BeginRestoreResponse], error)
-	// RestoreStatus tells how far the restore of a partition is, and which chunk comes next.
+	// RestoreStatus reports how far the restore of a partition is, and which chunk comes next.
 	RestoreStatus(context.Context, *connect.Request[v1.RestoreStatusRequest]) (*connect.Response[v1.RestoreStatusResponse], error)
-	// ImportChunk stores the chunk that is due; one that came before changes nothing.
+	// ImportChunk stores the next chunk. Repeating an earlier chunk changes nothing.
 	ImportChunk(context.Context, *connect.Request[v1.ImportChunkRequest]) (*connect.Response[v1.ImportChunkResponse], error)
-	// RecoverPartition begins the new life of a partition whose chunks are complete.
+	// RecoverPartition activates a partition whose chunks are complete.
 	RecoverPartition(context.Context, *connect.Request[v1.RecoverPartitionRequest]) (*connect.Response[v1.RecoverPartitionResponse], error)
 	// FinishRestore gives the restored queue its name, in place of the queue replace_queue_id if that is set.
 	FinishRestore(context.Context, *connect.Request[v1.FinishRestoreRequest]) (*connect.Response[v1.FinishRestoreResponse], error)
-	// AbortRestore removes what a restore that is not finished has made.
+	// AbortRestore removes the data of an unfinished restore.
 	AbortRestore(context.Context, *connect.Request[v1.AbortRestoreRequest]) (*connect.Response[v1.AbortRestoreResponse], error)
 }
 
@@ -201,17 +201,17 @@ type SnapshotServiceHandler interface {
 	// SaveShard streams a partition's whole state at one index, which is not below any write that was answered before the call. It
 	// is answered by a host with a full replica.
 	SaveShard(context.Context, *connect.Request[v1.SaveShardRequest], *connect.ServerStream[v1.SaveShardResponse]) error
-	// BeginRestore makes the hidden queue that a restore fills.
+	// BeginRestore creates the hidden queue that a restore fills.
 	BeginRestore(context.Context, *connect.Request[v1.BeginRestoreRequest]) (*connect.Response[v1.BeginRestoreResponse], error)
-	// RestoreStatus tells how far the restore of a partition is, and which chunk comes next.
+	// RestoreStatus reports how far the restore of a partition is, and which chunk comes next.
 	RestoreStatus(context.Context, *connect.Request[v1.RestoreStatusRequest]) (*connect.Response[v1.RestoreStatusResponse], error)
-	// ImportChunk stores the chunk that is due; one that came before changes nothing.
+	// ImportChunk stores the next chunk. Repeating an earlier chunk changes nothing.
 	ImportChunk(context.Context, *connect.Request[v1.ImportChunkRequest]) (*connect.Response[v1.ImportChunkResponse], error)
-	// RecoverPartition begins the new life of a partition whose chunks are complete.
+	// RecoverPartition activates a partition whose chunks are complete.
 	RecoverPartition(context.Context, *connect.Request[v1.RecoverPartitionRequest]) (*connect.Response[v1.RecoverPartitionResponse], error)
 	// FinishRestore gives the restored queue its name, in place of the queue replace_queue_id if that is set.
 	FinishRestore(context.Context, *connect.Request[v1.FinishRestoreRequest]) (*connect.Response[v1.FinishRestoreResponse], error)
-	// AbortRestore removes what a restore that is not finished has made.
+	// AbortRestore removes the data of an unfinished restore.
 	AbortRestore(context.Context, *connect.Request[v1.AbortRestoreRequest]) (*connect.Response[v1.AbortRestoreResponse], error)
 }
 

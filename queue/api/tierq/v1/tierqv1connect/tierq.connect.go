@@ -160,8 +160,8 @@ const (
 
 // QueueServiceClient is a client for the tierq.v1.QueueService service.
 type QueueServiceClient interface {
-	// CreateQueue makes a queue. If the queue exists, the call compares only the options that it names (not 0), and
-	// refuses a difference with both values. The queue may be paused, and without key order may have more partitions.
+	// CreateQueue creates a queue. If the queue exists, the call compares the options that are not 0 in the request, and
+	// is refused if one differs. An existing queue may be paused, and may have more partitions unless it has key order.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
 	// ListQueues lists the tenant's queues whose names begin with a prefix, by name. It wakes no partition.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
@@ -169,11 +169,11 @@ type QueueServiceClient interface {
 	DescribeQueue(context.Context, *connect.Request[v1.DescribeQueueRequest]) (*connect.Response[v1.DescribeQueueResponse], error)
 	// DeleteQueue removes a queue with its messages and groups.
 	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
-	// LocateQueue tells a queue's partitions and who leads them, as the host that is asked knows it now. Clients ask it to
-	// choose partitions and to go to the leaders.
+	// LocateQueue returns a queue's partitions and their leaders, as the answering host knows them. Clients use it to
+	// choose partitions and to connect to the leaders.
 	LocateQueue(context.Context, *connect.Request[v1.LocateQueueRequest]) (*connect.Response[v1.LocateQueueResponse], error)
-	// Publish stores a batch. OK means fsynced on a quorum (G1). With a producer id the call may be repeated until it
-	// is answered: every seq is stored once (G2). A queue of several partitions: see PublishRequest.partition.
+	// Publish stores a batch. OK means fsynced on a quorum (G1). With a producer id the call is idempotent: every
+	// sequence number (seq) is stored once (G2). For a queue with several partitions, see PublishRequest.partition.
 	Publish(context.Context, *connect.Request[v1.PublishRequest]) (*connect.Response[v1.PublishResponse], error)
 }
 
@@ -269,8 +269,8 @@ func (c *queueServiceClient) Publish(ctx context.Context, req *connect.Request[v
 
 // QueueServiceHandler is an implementation of the tierq.v1.QueueService service.
 type QueueServiceHandler interface {
-	// CreateQueue makes a queue. If the queue exists, the call compares only the options that it names (not 0), and
-	// refuses a difference with both values. The queue may be paused, and without key order may have more partitions.
+	// CreateQueue creates a queue. If the queue exists, the call compares the options that are not 0 in the request, and
+	// is refused if one differs. An existing queue may be paused, and may have more partitions unless it has key order.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
 	// ListQueues lists the tenant's queues whose names begin with a prefix, by name. It wakes no partition.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
@@ -278,11 +278,11 @@ type QueueServiceHandler interface {
 	DescribeQueue(context.Context, *connect.Request[v1.DescribeQueueRequest]) (*connect.Response[v1.DescribeQueueResponse], error)
 	// DeleteQueue removes a queue with its messages and groups.
 	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
-	// LocateQueue tells a queue's partitions and who leads them, as the host that is asked knows it now. Clients ask it to
-	// choose partitions and to go to the leaders.
+	// LocateQueue returns a queue's partitions and their leaders, as the answering host knows them. Clients use it to
+	// choose partitions and to connect to the leaders.
 	LocateQueue(context.Context, *connect.Request[v1.LocateQueueRequest]) (*connect.Response[v1.LocateQueueResponse], error)
-	// Publish stores a batch. OK means fsynced on a quorum (G1). With a producer id the call may be repeated until it
-	// is answered: every seq is stored once (G2). A queue of several partitions: see PublishRequest.partition.
+	// Publish stores a batch. OK means fsynced on a quorum (G1). With a producer id the call is idempotent: every
+	// sequence number (seq) is stored once (G2). For a queue with several partitions, see PublishRequest.partition.
 	Publish(context.Context, *connect.Request[v1.PublishRequest]) (*connect.Response[v1.PublishResponse], error)
 }
 
@@ -378,36 +378,36 @@ func (UnimplementedQueueServiceHandler) Publish(context.Context, *connect.Reques
 
 // GroupServiceClient is a client for the tierq.v1.GroupService service.
 type GroupServiceClient interface {
-	// CreateGroup makes a group in every partition that lacks it. If the group exists, the call compares only the
-	// options that it names (not 0), and refuses a difference with both values. Start, home_host and paused hold only
-	// for a new group.
+	// CreateGroup creates a group in every partition that lacks it. If the group exists, the call compares the options
+	// that are not 0 in the request, and is refused if one differs. Start, home_host and paused apply only to a new
+	// group.
 	CreateGroup(context.Context, *connect.Request[v1.CreateGroupRequest]) (*connect.Response[v1.CreateGroupResponse], error)
 	// ListGroups lists a queue's groups with their configurations, homes and counters.
 	ListGroups(context.Context, *connect.Request[v1.ListGroupsRequest]) (*connect.Response[v1.ListGroupsResponse], error)
 	// DeleteGroup removes a group with its leases and dead letters.
 	DeleteGroup(context.Context, *connect.Request[v1.DeleteGroupRequest]) (*connect.Response[v1.DeleteGroupResponse], error)
-	// ResetGroup starts a group anew from a position. Earlier receipts are refused.
+	// ResetGroup restarts a group from a position, like an offset reset in Kafka. Earlier receipts are refused.
 	ResetGroup(context.Context, *connect.Request[v1.ResetGroupRequest]) (*connect.Response[v1.ResetGroupResponse], error)
-	// MoveGroup hands a group to another host's replica; a planned move releases first.
+	// MoveGroup moves a group's home to another host's replica. Open leases and their receipts stay valid.
 	MoveGroup(context.Context, *connect.Request[v1.MoveGroupRequest]) (*connect.Response[v1.MoveGroupResponse], error)
 	// Receive leases messages to the caller, and waits up to wait_ms if no message is ready.
 	Receive(context.Context, *connect.Request[v1.ReceiveRequest]) (*connect.Response[v1.ReceiveResponse], error)
 	// Ack finishes messages. OK means applied: an acked message is never delivered again (G5).
 	Ack(context.Context, *connect.Request[v1.AckRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Nack gives back and counts a failure; delay_ms overrides the group's backoff, up to the queue's max_delay_ms or
-	// 12 h, whichever is longer.
+	// Nack returns messages to the group and counts a failed attempt. delay_ms overrides the group's backoff, up to the
+	// queue's max_delay_ms or 12 h, whichever is longer.
 	Nack(context.Context, *connect.Request[v1.NackRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Release gives back without counting. With delay_ms the messages come again after that time, and with hold their key
-	// or their group waits as long.
+	// Release returns messages to the group without counting an attempt. With delay_ms the messages are redelivered after
+	// that time. With hold, their key or their whole group also waits that long.
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Reject makes dead letters now.
+	// Reject moves messages to the dead letters at once.
 	Reject(context.Context, *connect.Request[v1.RejectRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Extend lengthens leases: each ends lease_ms from now. An end more than 12 h after the hand-out is refused.
-	// OK means recorded: it holds at every later home.
+	// Extend lengthens leases (in SQS, the visibility timeout): each ends lease_ms from now. An end more than 12 h after
+	// the delivery is refused. After an OK the new end also survives a change of home.
 	Extend(context.Context, *connect.Request[v1.ExtendRequest]) (*connect.Response[v1.SettleResponse], error)
-	// ClaimIdle takes over messages whose holders do nothing with them: each counts an attempt, its old receipt is refused
-	// from then on, and the caller gets a new one. One without an attempt left becomes a dead letter. It may be asked of
-	// any host.
+	// ClaimIdle takes over messages from idle consumers. Each message counts an attempt, its old receipt is refused from
+	// then on, and the caller gets a new receipt. A message with no attempt left becomes a dead letter. Any full host
+	// answers.
 	ClaimIdle(context.Context, *connect.Request[v1.ClaimIdleRequest]) (*connect.Response[v1.ClaimIdleResponse], error)
 	// ListDeadLetters returns a page of a group's dead letters.
 	ListDeadLetters(context.Context, *connect.Request[v1.ListDeadLettersRequest]) (*connect.Response[v1.ListDeadLettersResponse], error)
@@ -617,36 +617,36 @@ func (c *groupServiceClient) PurgeDeadLetters(ctx context.Context, req *connect.
 
 // GroupServiceHandler is an implementation of the tierq.v1.GroupService service.
 type GroupServiceHandler interface {
-	// CreateGroup makes a group in every partition that lacks it. If the group exists, the call compares only the
-	// options that it names (not 0), and refuses a difference with both values. Start, home_host and paused hold only
-	// for a new group.
+	// CreateGroup creates a group in every partition that lacks it. If the group exists, the call compares the options
+	// that are not 0 in the request, and is refused if one differs. Start, home_host and paused apply only to a new
+	// group.
 	CreateGroup(context.Context, *connect.Request[v1.CreateGroupRequest]) (*connect.Response[v1.CreateGroupResponse], error)
 	// ListGroups lists a queue's groups with their configurations, homes and counters.
 	ListGroups(context.Context, *connect.Request[v1.ListGroupsRequest]) (*connect.Response[v1.ListGroupsResponse], error)
 	// DeleteGroup removes a group with its leases and dead letters.
 	DeleteGroup(context.Context, *connect.Request[v1.DeleteGroupRequest]) (*connect.Response[v1.DeleteGroupResponse], error)
-	// ResetGroup starts a group anew from a position. Earlier receipts are refused.
+	// ResetGroup restarts a group from a position, like an offset reset in Kafka. Earlier receipts are refused.
 	ResetGroup(context.Context, *connect.Request[v1.ResetGroupRequest]) (*connect.Response[v1.ResetGroupResponse], error)
-	// MoveGroup hands a group to another host's replica; a planned move releases first.
+	// MoveGroup moves a group's home to another host's replica. Open leases and their receipts stay valid.
 	MoveGroup(context.Context, *connect.Request[v1.MoveGroupRequest]) (*connect.Response[v1.MoveGroupResponse], error)
 	// Receive leases messages to the caller, and waits up to wait_ms if no message is ready.
 	Receive(context.Context, *connect.Request[v1.ReceiveRequest]) (*connect.Response[v1.ReceiveResponse], error)
 	// Ack finishes messages. OK means applied: an acked message is never delivered again (G5).
 	Ack(context.Context, *connect.Request[v1.AckRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Nack gives back and counts a failure; delay_ms overrides the group's backoff, up to the queue's max_delay_ms or
-	// 12 h, whichever is longer.
+	// Nack returns messages to the group and counts a failed attempt. delay_ms overrides the group's backoff, up to the
+	// queue's max_delay_ms or 12 h, whichever is longer.
 	Nack(context.Context, *connect.Request[v1.NackRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Release gives back without counting. With delay_ms the messages come again after that time, and with hold their key
-	// or their group waits as long.
+	// Release returns messages to the group without counting an attempt. With delay_ms the messages are redelivered after
+	// that time. With hold, their key or their whole group also waits that long.
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Reject makes dead letters now.
+	// Reject moves messages to the dead letters at once.
 	Reject(context.Context, *connect.Request[v1.RejectRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Extend lengthens leases: each ends lease_ms from now. An end more than 12 h after the hand-out is refused.
-	// OK means recorded: it holds at every later home.
+	// Extend lengthens leases (in SQS, the visibility timeout): each ends lease_ms from now. An end more than 12 h after
+	// the delivery is refused. After an OK the new end also survives a change of home.
 	Extend(context.Context, *connect.Request[v1.ExtendRequest]) (*connect.Response[v1.SettleResponse], error)
-	// ClaimIdle takes over messages whose holders do nothing with them: each counts an attempt, its old receipt is refused
-	// from then on, and the caller gets a new one. One without an attempt left becomes a dead letter. It may be asked of
-	// any host.
+	// ClaimIdle takes over messages from idle consumers. Each message counts an attempt, its old receipt is refused from
+	// then on, and the caller gets a new receipt. A message with no attempt left becomes a dead letter. Any full host
+	// answers.
 	ClaimIdle(context.Context, *connect.Request[v1.ClaimIdleRequest]) (*connect.Response[v1.ClaimIdleResponse], error)
 	// ListDeadLetters returns a page of a group's dead letters.
 	ListDeadLetters(context.Context, *connect.Request[v1.ListDeadLettersRequest]) (*connect.Response[v1.ListDeadLettersResponse], error)
@@ -861,10 +861,11 @@ type StreamServiceClient interface {
 	// `Tierq-Answers: numbered`, up to 1,024 are in flight and each answer leaves when it is ready, so one stream can
 	// serve many partitions. Requests that name the same queue and partition are still stored in their order.
 	PublishStream(context.Context) *connect.BidiStreamForClient[v1.PublishRequest, v1.PublishStreamResponse]
-	// Consume pushes messages while the consumer's window has room, and takes its settles. The first request must be
+	// Consume pushes messages while the consumer's window has room, and receives its settles. The first request must be
 	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
-	// Settling returns credit. If the client closes its sending side, the open leases are released and count no failure.
-	// If the stream is cancelled or breaks, the leases run out and count: see ConsumeStart.handlers.
+	// Each settle frees room in the window. If the client closes its sending side, the open leases are released and count
+	// no attempt. If the stream is cancelled or breaks, the leases run out and count an attempt: see
+	// ConsumeStart.handlers.
 	Consume(context.Context) *connect.BidiStreamForClient[v1.ConsumeRequest, v1.ConsumeResponse]
 }
 
@@ -917,10 +918,11 @@ type StreamServiceHandler interface {
 	// `Tierq-Answers: numbered`, up to 1,024 are in flight and each answer leaves when it is ready, so one stream can
 	// serve many partitions. Requests that name the same queue and partition are still stored in their order.
 	PublishStream(context.Context, *connect.BidiStream[v1.PublishRequest, v1.PublishStreamResponse]) error
-	// Consume pushes messages while the consumer's window has room, and takes its settles. The first request must be
+	// Consume pushes messages while the consumer's window has room, and receives its settles. The first request must be
 	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
-	// Settling returns credit. If the client closes its sending side, the open leases are released and count no failure.
-	// If the stream is cancelled or breaks, the leases run out and count: see ConsumeStart.handlers.
+	// Each settle frees room in the window. If the client closes its sending side, the open leases are released and count
+	// no attempt. If the stream is cancelled or breaks, the leases run out and count an attempt: see
+	// ConsumeStart.handlers.
 	Consume(context.Context, *connect.BidiStream[v1.ConsumeRequest, v1.ConsumeResponse]) error
 }
 
@@ -1100,26 +1102,26 @@ type AdminServiceClient interface {
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
 	// ConfigureQueue replaces a queue's options, or its labels. The ordering cannot change.
 	ConfigureQueue(context.Context, *connect.Request[v1.ConfigureQueueRequest]) (*connect.Response[v1.ConfigureQueueResponse], error)
-	// GrowQueue begins to give a queue without key order more partitions, or cancels that. The fleet goes on by itself; DescribeQueue
-	// tells when they are there. The same again is OK.
+	// GrowQueue starts adding partitions to a queue without key order, or cancels that. The work continues in the
+	// background, and DescribeQueue shows when it is done. The call may be repeated.
 	GrowQueue(context.Context, *connect.Request[v1.GrowQueueRequest]) (*connect.Response[v1.GrowQueueResponse], error)
-	// ListGrowths tells how far queues are that grow, and what each waits for. Any full host answers, with the word of the one that leads
-	// the catalog, which does the work.
+	// ListGrowths shows the progress of queues that are getting more partitions, and what each waits for. Any full host
+	// answers by asking the catalog's leader, which does the work.
 	ListGrowths(context.Context, *connect.Request[v1.ListGrowthsRequest]) (*connect.Response[v1.ListGrowthsResponse], error)
-	// PauseQueue stops deliveries of every group. Publishing, acks and leases go on.
+	// PauseQueue stops deliveries of every group. Publishing, acks and leases continue.
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
 	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and its filter
 	// if config.filter is.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
-	// PauseGroup stops the deliveries of one group. Acks and leases go on.
+	// PauseGroup stops the deliveries of one group. Acks and leases continue.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)
 	// ResumeGroup ends the pause of a group.
 	ResumeGroup(context.Context, *connect.Request[v1.ResumeGroupRequest]) (*connect.Response[v1.ResumeGroupResponse], error)
-	// ListConsumers tells who holds what. The group's home answers.
+	// ListConsumers lists the consumers and their leased messages. The group's home answers.
 	ListConsumers(context.Context, *connect.Request[v1.ListConsumersRequest]) (*connect.Response[v1.ListConsumersResponse], error)
-	// ExplainGroup tells why a message, or the head of a key, or the whole group, is not delivered. The home answers.
+	// ExplainGroup reports why a message, or the head of a key, or the whole group, is not delivered. The home answers.
 	ExplainGroup(context.Context, *connect.Request[v1.ExplainGroupRequest]) (*connect.Response[v1.ExplainGroupResponse], error)
 	// ListDelayed lists delayed messages in the order in which they become due.
 	ListDelayed(context.Context, *connect.Request[v1.ListDelayedRequest]) (*connect.Response[v1.ListDelayedResponse], error)
@@ -1129,7 +1131,7 @@ type AdminServiceClient interface {
 	RescheduleDelayed(context.Context, *connect.Request[v1.RescheduleDelayedRequest]) (*connect.Response[v1.ChangeDelayedResponse], error)
 	// Browse reads messages in address order and changes nothing.
 	Browse(context.Context, *connect.Request[v1.BrowseRequest]) (*connect.Response[v1.BrowseResponse], error)
-	// LookupPublish tells at which address a producer's seq was stored.
+	// LookupPublish reports at which address a producer's seq was stored.
 	LookupPublish(context.Context, *connect.Request[v1.LookupPublishRequest]) (*connect.Response[v1.LookupPublishResponse], error)
 }
 
@@ -1349,26 +1351,26 @@ type AdminServiceHandler interface {
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
 	// ConfigureQueue replaces a queue's options, or its labels. The ordering cannot change.
 	ConfigureQueue(context.Context, *connect.Request[v1.ConfigureQueueRequest]) (*connect.Response[v1.ConfigureQueueResponse], error)
-	// GrowQueue begins to give a queue without key order more partitions, or cancels that. The fleet goes on by itself; DescribeQueue
-	// tells when they are there. The same again is OK.
+	// GrowQueue starts adding partitions to a queue without key order, or cancels that. The work continues in the
+	// background, and DescribeQueue shows when it is done. The call may be repeated.
 	GrowQueue(context.Context, *connect.Request[v1.GrowQueueRequest]) (*connect.Response[v1.GrowQueueResponse], error)
-	// ListGrowths tells how far queues are that grow, and what each waits for. Any full host answers, with the word of the one that leads
-	// the catalog, which does the work.
+	// ListGrowths shows the progress of queues that are getting more partitions, and what each waits for. Any full host
+	// answers by asking the catalog's leader, which does the work.
 	ListGrowths(context.Context, *connect.Request[v1.ListGrowthsRequest]) (*connect.Response[v1.ListGrowthsResponse], error)
-	// PauseQueue stops deliveries of every group. Publishing, acks and leases go on.
+	// PauseQueue stops deliveries of every group. Publishing, acks and leases continue.
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
 	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and its filter
 	// if config.filter is.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
-	// PauseGroup stops the deliveries of one group. Acks and leases go on.
+	// PauseGroup stops the deliveries of one group. Acks and leases continue.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)
 	// ResumeGroup ends the pause of a group.
 	ResumeGroup(context.Context, *connect.Request[v1.ResumeGroupRequest]) (*connect.Response[v1.ResumeGroupResponse], error)
-	// ListConsumers tells who holds what. The group's home answers.
+	// ListConsumers lists the consumers and their leased messages. The group's home answers.
 	ListConsumers(context.Context, *connect.Request[v1.ListConsumersRequest]) (*connect.Response[v1.ListConsumersResponse], error)
-	// ExplainGroup tells why a message, or the head of a key, or the whole group, is not delivered. The home answers.
+	// ExplainGroup reports why a message, or the head of a key, or the whole group, is not delivered. The home answers.
 	ExplainGroup(context.Context, *connect.Request[v1.ExplainGroupRequest]) (*connect.Response[v1.ExplainGroupResponse], error)
 	// ListDelayed lists delayed messages in the order in which they become due.
 	ListDelayed(context.Context, *connect.Request[v1.ListDelayedRequest]) (*connect.Response[v1.ListDelayedResponse], error)
@@ -1378,7 +1380,7 @@ type AdminServiceHandler interface {
 	RescheduleDelayed(context.Context, *connect.Request[v1.RescheduleDelayedRequest]) (*connect.Response[v1.ChangeDelayedResponse], error)
 	// Browse reads messages in address order and changes nothing.
 	Browse(context.Context, *connect.Request[v1.BrowseRequest]) (*connect.Response[v1.BrowseResponse], error)
-	// LookupPublish tells at which address a producer's seq was stored.
+	// LookupPublish reports at which address a producer's seq was stored.
 	LookupPublish(context.Context, *connect.Request[v1.LookupPublishRequest]) (*connect.Response[v1.LookupPublishResponse], error)
 }
 
