@@ -185,7 +185,7 @@ func (c *Clock) pauseLocked() time.Duration {
 // logSkew tells that the wall clock is refused, or taken up again.
 func logSkew(log *zap.Logger, refused bool) {
 	if refused {
-		log.Warn("this host's clock differs from the fleet's: it is not taken up, and calls are refused",
+		log.Warn("this host's clock differs from the fleet's: the host ignores its clock, and refuses calls",
 			event.Is("clock"), zap.Bool("refused", true))
 		return
 	}

@@ -72,5 +72,5 @@ func logDispute(log *zap.Logger, disputed bool) {
 			event.Is("clock"), zap.Bool("disputed", true))
 		return
 	}
-	log.Info("the dispute of the clocks has ended", event.Is("clock"), zap.Bool("disputed", false))
+	log.Info("the hosts' clocks are no longer disputed", event.Is("clock"), zap.Bool("disputed", false))
 }

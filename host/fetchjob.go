@@ -281,7 +281,7 @@ func (j *fetchJob) switchTo(s stateSwitch) error {
 	for _, source := range r.Sources {
 		sources = append(sources, fmt.Sprintf("host %d: %d bytes", source.Host, source.Bytes))
 	}
-	j.log.Info("a replica runs on its fetched state, and waits for the proof", event.Is("catch-up-switched"),
+	j.log.Info("a replica runs on its fetched state, and waits to be verified", event.Is("catch-up-switched"),
 		zap.Uint64("index", s.index), zap.Uint64("fetched_bytes", r.FetchedBytes),
 		zap.Uint64("reused_bytes", r.ReusedBytes), zap.String("sources", strings.Join(sources, ", ")),
 		zap.Duration("took", time.Since(j.began)), zap.Duration("stopped", stopped))
@@ -316,7 +316,7 @@ func (j *fetchJob) replay(ctx context.Context) {
 // giveUp asks for a stream, or for a rebuild in place of a heal.
 func (j *fetchJob) giveUp(ctx context.Context, why error) {
 	j.c.givenUp.Add(1)
-	j.log.Warn("a replica gives its fetch up: Raft's stream follows, or a rebuild in place of a heal",
+	j.log.Warn("a replica has abandoned its fetch: the leader streams the whole state, or the replica is rebuilt",
 		event.Is("catch-up-given-up"), zap.Error(why))
 	j.c.dropStage(j.key.Shard)
 	j.enter(peer.PhaseGivenUp, why.Error())

@@ -43,7 +43,7 @@ func (s *storage) checkFlagFiles() error {
 		case errors.Is(err, fs.ErrNotExist):
 			continue
 		case unused && errors.Is(err, errFlagChecksum):
-			s.log.Warn("a file of an interrupted first start is made anew", zap.String("path", path))
+			s.log.Warn("a file of an interrupted first start is created again", zap.String("path", path))
 			err = os.Remove(path)
 		case unused && err == nil: // The last process may have been killed before its sync.
 			err = datadir.ReplaceFile(path, data)

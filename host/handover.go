@@ -165,7 +165,7 @@ func (o *handover) relieveLeaders() {
 		c := o.roster.Condition(leaderHost)
 		if o.roster.PeerCut(leaderHost) && (c.Heard || c.State == CutOff) && o.mayRelieve(run, leaderHost) {
 			if err := o.engine.requestTransfer(run.shard, run.id); err != nil {
-				o.log.Debug("the lead is not asked for", zap.Uint64("shard", run.shard), zap.Error(err))
+				o.log.Debug("the leadership transfer is not requested", zap.Uint64("shard", run.shard), zap.Error(err))
 			}
 		}
 		return true

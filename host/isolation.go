@@ -255,7 +255,7 @@ func (i *isolation) handOn(shard uint64) {
 	i.tasks.Go(func(ctx context.Context) {
 		defer run.restraint.handingOn.Store(false)
 		if i.handover.quietly(ctx, run, to, 1) == nil { // else the next tick tries again
-			i.log.Info("leadership handed on by a replica that serves nothing", event.Is("leader-moved"),
+			i.log.Info("a replica that serves nothing has transferred its leadership", event.Is("leader-moved"),
 				zap.Uint64("shard", shard), zap.Uint64("to", uint64(to)))
 		}
 	})

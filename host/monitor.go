@@ -115,7 +115,7 @@ func (m *monitor) changed(was, is *health.Verdict) {
 func (m *monitor) logChange(hostID uint64, was, is health.Condition) {
 	switch {
 	case is.Sick() && (is.State != was.State || is.Cause != was.Cause):
-		m.log.Warn("a host is sick: its leaders and homes move to healthy hosts", event.Is("host-sick"),
+		m.log.Warn("a host is degraded: its leaders and homes move to healthy hosts", event.Is("host-sick"),
 			zap.Uint64("of", hostID), zap.Stringer("state", is.State), zap.String("cause", string(is.Cause)),
 			zap.Duration("delay", is.Delay.Round(time.Millisecond)))
 	case was.Sick() && is.State == health.Healthy:

@@ -82,8 +82,8 @@ func (s *storage) openStore(dir string, open func() (*store.Store, error)) (*sto
 		return nil, err
 	}
 	aside := fmt.Sprintf("%s.damaged-%d", dir, time.Now().UnixNano())
-	s.log.Error("the store is damaged as a whole: every replica in it is lost, and is made again from the others; "+
-		"the directory is kept", event.Is("store-damaged"), zap.String("as", aside), zap.Error(err))
+	s.log.Error("the store is damaged as a whole: every replica in it is lost, and is rebuilt from the others; the "+
+		"directory is kept", event.Is("store-damaged"), zap.String("as", aside), zap.Error(err))
 	if err := s.loseStates(); err != nil {
 		return nil, err
 	}

@@ -132,7 +132,7 @@ func (c *Config) addressWarnings() (warnings []string) {
 			}
 			effect, who := "a host on another machine cannot reach it", "the other hosts reach"
 			if told.key == "api" {
-				effect, who = "clients are not told it, and their calls are forwarded", "clients reach"
+				effect, who = "it is not advertised to clients, and their calls are forwarded", "clients reach"
 			}
 			warnings = append(warnings, fmt.Sprintf("hosts[%d].%s: %s is an unspecified address, so %s: "+
 				"write the address at which %s host %d, and move %s to listen.%s in that host's file",

@@ -11,8 +11,8 @@ func newBeat(reg prometheus.Registerer) *beat.Beat {
 	b := beat.New(beat.SystemTimes)
 	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "tierq_batch_beat_seconds",
-		Help: "The longest time that small publishes wait for each other on this host. Above 0, the host is short " +
-			"of CPU while many producers publish.",
+		Help: "The maximum time that this host delays small publishes to batch them. Above 0, the host is short of " +
+			"CPU while many producers publish.",
 	}, func() float64 { return b.Period().Seconds() }))
 	return b
 }

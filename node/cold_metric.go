@@ -29,7 +29,7 @@ var (
 	descColdBehind = prometheus.NewDesc("tierq_cold_replicas_behind",
 		"Cold replicas on this host that have missed entries, and wait for their turn to catch up.", nil, nil)
 	descWakes = prometheus.NewDesc("tierq_cold_wakes_total",
-		"Cold and new replicas that this host has started for their use.", nil, nil)
+		"Cold and new replicas that this host has started on demand.", nil, nil)
 	descCoolings = prometheus.NewDesc("tierq_cold_coolings_total",
 		"Idle replicas that this host has stopped.", nil, nil)
 	descWakesRefused = prometheus.NewDesc("tierq_cold_wakes_refused_total",
@@ -48,7 +48,7 @@ func (n *Node) collectCold(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descWakesRefused, prometheus.CounterValue, float64(s.Refused))
 }
 
-const totalsNote = " Every full host has the same figure, while partitions go cold and all the tenant's queues have " +
+const totalsNote = " Every full host has the same value, while partitions go cold and all the tenant's queues have " +
 	"reported."
 
 var (

@@ -16,7 +16,7 @@ func testExplainOptions(f *adminFleet) {
 	f.send("batches", oneKey)
 	ds := f.receive("batches", "g", "c", 2)
 	f.settle(api.SettleNack, "batches", "g", "broken", ds[0])
-	require.Contains(f.t, f.explain("batches", "g", 1, "").Text, "makes it a dead letter")
+	require.Contains(f.t, f.explain("batches", "g", 1, "").Text, "becomes a dead letter when a receive")
 	require.Equal(f.t, "leased", f.explain("batches", "g", 2, "").Verdict)
 	require.Contains(f.t, f.explain("batches", "g", 3, "").Text, "in the same receive")
 

@@ -254,7 +254,7 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 				"config.dead_letter_queue: a queue behind it cannot be read: repeat later")
 		}
 		if err != nil {
-			return fmt.Errorf("whether dead letters would come back cannot be told: %w", err)
+			return fmt.Errorf("the chain of dead-letter queues cannot be checked for a loop: %w", err)
 		}
 		for _, to := range next {
 			ways = append(ways, append(append([]string(nil), way...), to))

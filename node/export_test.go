@@ -188,7 +188,7 @@ func testExportsToAFullQueue(f *adminFleet) {
 	e := f.explain("full", "g", 0, "")
 	require.Equal(f.t, "dead-letters-parked", e.Verdict)
 	require.Contains(f.t, e.Text, "full.dead")
-	require.Contains(f.t, f.explain("full", "g", p.Address, "").Text, "does not take it")
+	require.Contains(f.t, f.explain("full", "g", p.Address, "").Text, "does not accept it")
 	stats := must(f, func(n *Node) (*ParkedStats, error) {
 		if n.id != g.HomeHost {
 			return nil, &api.ElsewhereError{Host: g.HomeHost, Cause: code.New(code.NotOwner, "")}
@@ -281,7 +281,7 @@ func testB16Ring(f *adminFleet) {
 		return list, err
 	})
 	require.Equal(f.t, outbox.MaxHops, outbox.Hops(dead[0].Message.Headers))
-	require.Contains(f.t, f.explain(last, "g", dead[0].Address, "").Text, "no queue can take it")
+	require.Contains(f.t, f.explain(last, "g", dead[0].Address, "").Text, "no queue can accept it")
 	reply := must(f, func(n *Node) (api.DeadReply, error) { return n.RedriveDead(f.ctx, api.Dead{Queue: last, Group: "g"}) })
 	require.Equal(f.t, messages, reply.Done)
 	for left := messages; left > 0; {

@@ -31,15 +31,15 @@ func newExchange(n *Node) *exchange {
 	x.source = swarm.NewSource(swarm.SourceOptions{Host: x, Schema: fetchSchema, BytesPerSecond: n.cfg.CatchUp.rate()})
 	x.sent = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "tierq_catchup_sent_bytes_total",
-		Help: "Bytes of the calls that this host has served for replicas that catch up, with lists and requests.",
+		Help: "Bytes that this host has transferred to help other replicas catch up, including protocol overhead.",
 	})
 	x.received = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_catchup_received_bytes_total",
-		Help: "Bytes of the calls by which this host's replicas have caught up, with lists and requests, by source.",
+		Help: "Bytes that this host's replicas have transferred to catch up, including protocol overhead, by source.",
 	}, []string{"peer"})
 	x.reused = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "tierq_catchup_reused_bytes_total",
-		Help: "Bytes that catch-ups have found on this host's own disk.",
+		Help: "Bytes that catch-ups did not need to fetch, because this host's disk had them.",
 	})
 	x.faults = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_catchup_source_faults_total",

@@ -24,8 +24,8 @@ func NewLogger(level string) (*zap.Logger, error) {
 
 var (
 	descLogDropped = prometheus.NewDesc("tierq_log_dropped_lines_total",
-		"Log lines that were lost because stderr was blocked or failed, by kind: trail (records of admin acts), "+
-			"error or other.", []string{"kind"}, nil)
+		"Log lines that were lost because stderr was blocked or failed, by kind: trail (audit records), error or "+
+			"other.", []string{"kind"}, nil)
 	descLogWaiting = prometheus.NewDesc("tierq_log_waiting_lines",
 		"Log lines that wait in memory for stderr, by the same kinds. They are lost if the process ends first.",
 		[]string{"kind"}, nil)

@@ -40,15 +40,14 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		Help: "Calls that were refused or failed, and single refused messages of publishes, by error code.",
 	}, []string{"code"})
 	m.forwarded = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "tierq_calls_forwarded_total", Help: "Calls handed to another host of the fleet.",
+		Name: "tierq_calls_forwarded_total", Help: "Calls forwarded to another host of the fleet.",
 	})
 	m.failures = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_background_errors_total",
-		Help: "Errors that no caller hears of, by work: give_back, default_group, growth, move_task, " +
-			"dead_letters or housekeeping. " +
-			"A failed give_back costs messages an attempt; other work is tried again. The log has " +
-			"the cause. A failed proposal of housekeeping, which a leader change can cause, is logged only at " +
-			"debug level.",
+		Help: "Errors of background work, which no caller sees, by work: give_back, default_group, growth, " +
+			"move_task, dead_letters or housekeeping. A failed give_back costs messages an attempt; other work is " +
+			"tried again. The log has the cause. A failed proposal of housekeeping, which a leader change can cause, " +
+			"is logged only at debug level.",
 	}, []string{"work"})
 	for _, work := range []string{
 		workGiveBack, workDefaultGroup, workGrowth, workMoveTask, workDeadLetters, workHousekeeping,
@@ -144,9 +143,9 @@ func (n *Node) collectMoves(ch chan<- prometheus.Metric) {
 
 var (
 	descStalled = prometheus.NewDesc("tierq_store_stalled",
-		"1 while the store holds all writes back, so that every replica on this host stands still.", nil, nil)
+		"1 while the store holds all writes back, which stalls every replica on this host.", nil, nil)
 	descStalledTotal = prometheus.NewDesc("tierq_store_stalled_seconds_total",
-		"Time for which the store has held writes back, the present stall included.", nil, nil)
+		"Time for which the store has held writes back, including the current stall.", nil, nil)
 	descFlushing = prometheus.NewDesc("tierq_store_flushing_seconds",
 		"Age of the store's running flush from memory to disk; 0 if no flush runs.", nil, nil)
 	descSublevels = prometheus.NewDesc("tierq_store_l0_sublevels",

@@ -73,15 +73,15 @@ func testRefusedSchedules(f *partitionFleet) {
 	f.queue("picky", 1, &tierqv1.QueueOptions{Ordering: tierqv1.Ordering_ORDERING_KEY, MaxBodyBytes: 10})
 	own := []client.Header{{Name: tierqv1.ScheduleHeader}}
 	for want, spec := range map[string]client.ScheduleSpec{
-		"character 3, the hour":             {Cron: "0 24 * * *"},
-		"give exactly one":                  {},
-		"use whole seconds":                 {Every: 1500 * time.Millisecond},
-		`zone: "CEST"`:                      {Cron: "@daily", Zone: "CEST"},
-		"a queue with key order takes none": {Cron: "@daily", Priority: 1},
-		"this queue allows 10":              {Cron: "@daily", Body: make([]byte, 11)},
-		"at most 8192 are allowed":          {Cron: "@daily", Body: make([]byte, 8193)},
-		"set by the schedule itself":        {Cron: "@daily", Headers: own},
-		"use latest, all or none":           {Cron: "@daily", Missed: 3},
+		"character 3, the hour":                    {Cron: "0 24 * * *"},
+		"give exactly one":                         {},
+		"use whole seconds":                        {Every: 1500 * time.Millisecond},
+		`zone: "CEST"`:                             {Cron: "@daily", Zone: "CEST"},
+		"a queue with key order has no priorities": {Cron: "@daily", Priority: 1},
+		"this queue allows 10":                     {Cron: "@daily", Body: make([]byte, 11)},
+		"at most 8192 are allowed":                 {Cron: "@daily", Body: make([]byte, 8193)},
+		"set by the schedule itself":               {Cron: "@daily", Headers: own},
+		"use latest, all or none":                  {Cron: "@daily", Missed: 3},
 	} {
 		require.ErrorContains(f, f.c.EnsureSchedule(f.ctx, "picky", "s", spec), want)
 	}

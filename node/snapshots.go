@@ -136,7 +136,8 @@ func (n *Node) staged(ctx context.Context, r api.Restore) (catalog.Queue, error)
 	if q, ok := v.Queue(catalog.StagingTenant, name); ok {
 		return q, nil
 	}
-	return catalog.Queue{}, code.New(code.UnknownQueue, "no restore of this backup as %s is under way: begin it anew", r.Name)
+	return catalog.Queue{}, code.New(code.UnknownQueue, "no restore of this backup as %s is under way: start it "+
+		"again", r.Name)
 }
 
 // BeginRestore implements api.Snapshots.

@@ -244,8 +244,8 @@ var (
 		"Raft term of the partition's leader, which rises with each election; 0 while this host knows no "+
 			"leader.", []string{"queue", "partition"}, nil)
 	descLast = prometheus.NewDesc("tierq_partition_last_address",
-		"Address of the newest message that this replica has applied. A lasting decrease means lost data, "+
-			"unless the queue was made anew or restored.", []string{"queue", "partition"}, nil)
+		"Address of the newest message that this replica has applied. A lasting decrease means lost data, unless the "+
+			"queue was recreated or restored.", []string{"queue", "partition"}, nil)
 	descStored = prometheus.NewDesc("tierq_partition_messages",
 		"Messages that the partition stores, including dead letters and the backlog of a queue without a "+
 			"group.", []string{"queue", "partition"}, nil)
@@ -255,7 +255,7 @@ var (
 		"The group's backlog: messages that are neither finished nor dead letters.",
 		[]string{"queue", "partition", "group"}, nil)
 	descFlight = prometheus.NewDesc("tierq_group_in_flight",
-		"Messages that the group's consumers hold now. Only the home has this series.",
+		"Messages that are leased to the group's consumers now. Only the home has this series.",
 		[]string{"queue", "partition", "group"}, nil)
 	descWaiting = prometheus.NewDesc("tierq_group_waiting_receives",
 		"Receives that wait for a message of the group. Only the home has this series.",
@@ -265,8 +265,8 @@ var (
 		[]string{"queue", "partition", "group"}, nil)
 	descExports = prometheus.NewDesc("tierq_outbox_waiting", "Dead letters on their way to the dead-letter queue, or waiting for it.", []string{"queue", "partition", "group"}, nil)
 	descParked  = prometheus.NewDesc("tierq_outbox_parked_seconds",
-		"Time for which the group's dead letters have been unable to move to the dead-letter queue; code "+
-			"says why. Only the home has this series, and only while letters are parked.",
+		"Time for which the group's dead letters have been unable to move to the dead-letter queue; code says why. "+
+			"Only the home has this series, and only while they cannot move.",
 		[]string{"queue", "partition", "group", "code"}, nil)
 	descCopies = prometheus.NewDesc("tierq_data_copies",
 		"Full replicas that are in sync, including the leader. At 1, new messages are on one disk only. "+
@@ -293,8 +293,8 @@ var (
 			"host is silent, or nothing arrives in one direction. A host that no other host reaches by raft "+
 			"has no vote.", []string{"host", "role", "port"}, nil)
 	descGrowing = prometheus.NewDesc("tierq_queue_growing_seconds",
-		"Time since the queue began to grow to more partitions, by present phase: shards, groups or "+
-			"last-look. Only the catalog's leader has this series, and only during a growth.",
+		"Time since partitions began to be added to the queue, by current phase: shards, groups or last-look. Only "+
+			"the catalog's leader has this series, and only while partitions are being added.",
 		[]string{"queue", "phase"}, nil)
 	descDead = prometheus.NewDesc("tierq_group_dead",
 		"Dead letters that the group holds now. The number falls with a redrive, a purge, or a move to the "+
@@ -303,10 +303,11 @@ var (
 
 var (
 	descDeadTotal = prometheus.NewDesc("tierq_group_dead_total",
-		"Dead letters ever made. Every full replica has the same number.", []string{"queue", "partition", "group"}, nil)
+		"Messages that the group has ever dead-lettered. Every full replica has the same number.",
+		[]string{"queue", "partition", "group"}, nil)
 	descFill = prometheus.NewDesc("tierq_partition_fill_ratio",
-		"Share in use of the partition's limit of bytes or messages, whichever is fuller. Publishes are "+
-			"refused at 1. Always 0 with overflow drop-oldest.", []string{"queue", "partition"}, nil)
+		"How full the partition is, from 0 to 1, by its limit of bytes or of messages, whichever is closer. "+
+			"Publishes are refused at 1. Always 0 with overflow drop-oldest.", []string{"queue", "partition"}, nil)
 )
 
 func bit(b bool) float64 {

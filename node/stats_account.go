@@ -12,8 +12,8 @@ var descAccount = prometheus.NewDesc("tierq_group_messages",
 	[]string{"queue", "partition", "group", "state"}, nil)
 
 var descThrottled = prometheus.NewDesc("tierq_group_throttled",
-	"Those of the group's ready messages that wait for a rate, a limit of their key, or a hold. Only the home has "+
-		"this series.",
+	"Ready messages of the group that wait for a rate limit, a per-key limit, or a hold. Only the home has this "+
+		"series.",
 	[]string{"queue", "partition", "group"}, nil)
 
 var descPrioritized = prometheus.NewDesc("tierq_group_prioritized",

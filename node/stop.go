@@ -79,7 +79,7 @@ func (n *Node) awaitCopies(ctx context.Context) {
 	for shards, cold := only.Shards(), only.Cold(); len(shards)+cold > 0; shards, cold = only.Shards(), only.Cold() {
 		log := n.log.With(zap.Int("count", len(shards)+cold), zap.Uint64s("shards", shards[:min(len(shards), namedShards)]))
 		if ctx.Err() != nil {
-			log.Warn("the host stops with the only current copy: these partitions stand still until it is back",
+			log.Warn("the host stops with the only current copy: these partitions are unavailable until it is back",
 				event.Is("stop-without-copy"))
 			return
 		}

@@ -35,8 +35,8 @@ func (c *Config) trailProblems() (problems []error) {
 			fmt.Errorf("trail.queue: %.80q is not a queue's name: %s", t.Queue, code.InvalidName.Info().Text))
 	}
 	if t.Required && c.Self().Role == RoleFull && (!c.needsTokens() || c.Auth.OperatorTokenFile == "") {
-		problems = append(problems, errors.New("trail.required: set auth.required and auth.operator_token_file, "+
-			"or nobody could create or mend the trail's queue"))
+		problems = append(problems, errors.New("trail.required: set auth.required and auth.operator_token_file, or "+
+			"nobody could create or repair the audit log's queue"))
 	}
 	return problems
 }

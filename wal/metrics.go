@@ -34,7 +34,8 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m.batchBytes = m.histogram("tierq_wal_batch_bytes", "Bytes that one fdatasync made durable.", prometheus.ExponentialBuckets(64, 4, 10))
 	m.batchSaves = m.histogram("tierq_wal_batch_saves", "Callers that one fdatasync served.", prometheus.LinearBuckets(1, 1, 8))
 	m.written = m.counter("tierq_wal_written_bytes_total", "Bytes of batches written to the Raft log.")
-	m.rewritten = m.counter("tierq_wal_rewritten_bytes_total", "Bytes of live entries copied forward so that their segment could go.")
+	m.rewritten = m.counter("tierq_wal_rewritten_bytes_total", "Bytes of live entries copied forward so that their "+
+		"segment could be deleted.")
 	m.reclaimed = m.counter("tierq_wal_reclaimed_bytes_total", "Bytes of segments that were freed.")
 	m.cacheHits = m.counter("tierq_wal_cache_hits_total", "Records of entries read back from memory.")
 	m.cacheMisses = m.counter("tierq_wal_cache_misses_total", "Records of entries read back from disk.")
@@ -95,10 +96,10 @@ var (
 	segmentBytesDesc = prometheus.NewDesc("tierq_wal_segment_bytes",
 		"Size of all segments of the Raft log.", nil, nil)
 	liveBytesDesc = prometheus.NewDesc("tierq_wal_live_bytes",
-		"Bytes of the Raft log's records that are not cut yet. `max_log_bytes` bounds them.", nil, nil)
+		"Bytes of the Raft log's records that are not truncated yet. `max_log_bytes` bounds them.", nil, nil)
 	replicasDesc = prometheus.NewDesc("tierq_wal_replicas", "Replicas in the Raft log.", nil, nil)
 	spansDesc    = prometheus.NewDesc("tierq_wal_index_spans",
-		"Stretches of entries in the Raft log's index, which takes 40 bytes of memory for each.", nil, nil)
+		"Ranges of entries in the Raft log's index, which takes 40 bytes of memory for each.", nil, nil)
 )
 
 func (c segmentCollector) Describe(ch chan<- *prometheus.Desc) {

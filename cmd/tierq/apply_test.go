@@ -144,7 +144,7 @@ func testApplyRefusals(f *tokenFleet) {
 		"{name: x, groups: {name: g, jitter: 101}}":                 `\.jitter: 101%: write 0 to 100%`,
 		"{name: x, groups: {name: g, delays: 400d}}":                `\.delays: 400d: write 0 to 365d`,
 		"{name: x, groups: {name: g, home: 3}}":                     `\.home: host 3 is not a full host`,
-		"{name: wide, groups: {name: g, start: 'address:4'}}":       `\.start: an address is of one partition`,
+		"{name: wide, groups: {name: g, start: 'address:4'}}":       `\.start: an address belongs to one partition`,
 		"{name: x, groups: {name: g, dead_letter_queue: y}}":        `"y" is neither in the file nor in the fleet`,
 		"{name: wide, groups: {name: g, dead_letter_queue: keyed}}": `wide -> keyed -> wide`,
 		chain + "{name: c9}":                                        `more than 8 dead-letter queues`,

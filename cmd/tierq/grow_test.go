@@ -30,7 +30,7 @@ func testGrowthIsTold(t *testing.T) {
 	require.Contains(t, s.ok("queue", "describe", "q", "--json"), `"growth":[{"from":1,"to":3,"phase":"shards",`)
 	require.Regexp(t, `(?m)^growth +ok`, s.ok("doctor"), "it may take a minute")
 	g.ForMs = 60_000
-	require.Regexp(t, `(?m)^growth +warn +q +it grows from 1 to 3 partitions and is at shards, for 1m0s: shard 9 has no leader yet .*--cancel`, s.ok("doctor"))
+	require.Regexp(t, `(?m)^growth +warn +q +it grows from 1 to 3 partitions and is in the phase shards, for 1m0s: shard 9 has no leader yet .*--cancel`, s.ok("doctor"))
 	g.Phase, g.Waits, g.Shard, g.BeganUnixMs, g.ForMs = "last-look", "", 0, 0, 0
 	require.Contains(t, s.ok("queue", "describe", "q"), "1     3   last-look  -      1     -          -      -\n")
 }

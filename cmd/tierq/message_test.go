@@ -74,7 +74,7 @@ func testFindAndAct(t *testing.T) {
 		typed{line: "message remove q --group g --key=", exit: exitUsage, errs: "--key is empty"},
 		typed{line: "message remove q 1 --all", exit: exitUsage, errs: "addresses cannot be combined"},
 		typed{line: "message remove q 1:x", exit: exitUsage, errs: "PARTITION:ADDRESS"},
-		typed{line: "message remove q 1 --group g", exit: exitUsage, errs: "addresses are of one partition"},
+		typed{line: "message remove q 1 --group g", exit: exitUsage, errs: "addresses belong to one partition"},
 		typed{line: "message remove q --group g --state ready", exit: exitUsage, errs: "name both states"},
 		typed{line: "message remove q --group g --state finished", exit: exitUsage, errs: "leave that state out"},
 		typed{line: "browse q --state lost", exit: exitUsage, errs: "must be ready, in-flight"},

@@ -136,7 +136,7 @@ func testShardCheckNamesTheNextStep(t *testing.T) {
 		"tierq shard release q/0":                          doneRound("divergent", "wrong", "wrong"),
 		"none is known to be wrong":                        doneRound("divergent_undecided", "different", "different"),
 		"no rebuild helps":                                 doneRound("flawed", "equal", "equal"),
-		"which is no alarm":                                doneRound("not_compared", "not_compared", "not_compared"),
+		"which is not a fault":                             doneRound("not_compared", "not_compared", "not_compared"),
 		"the verdict is newer":                             doneRound("newer", "equal", "equal"),
 	} {
 		s := (&checkShell{rounds: []*tierqv1.CheckRound{round, equalRound()}}).start(t, "2")

@@ -35,7 +35,7 @@ func testShardRebuild(t *testing.T) {
 	out, errs, exit := s.run("shard", "rebuild", "--catalog", "--host", "2")
 	require.Zero(t, exit, errs)
 	require.Equal(t, "SHARD  HOST  RESULT\n1      2     rebuilt\n", out)
-	require.Equal(t, "hands its homes over\nleaves the shard\nremoves its data\nthe new replica is added\nthe new replica is filled\n", errs)
+	require.Equal(t, "moves its homes to other hosts\nleaves the shard\nremoves its data\nthe new replica is added\nthe new replica catches up\n", errs)
 	asked = 1
 	require.Contains(t, s.ok("shard", "rebuild", "--catalog", "--host", "2", "--no-wait"), "leaves the shard")
 

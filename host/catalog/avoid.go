@@ -44,7 +44,7 @@ func (s *State) avoiding(c *Avoiding, r *Result) (bool, *refusal) {
 	case *GrowQueue:
 		return s.growQueue(inner, c.Hosts, r)
 	}
-	return false, refuse(code.Malformed, "only a creation or a growth can avoid hosts")
+	return false, refuse(code.Malformed, "only a new queue or new partitions can avoid hosts")
 }
 
 // downHosts are the ids of the hosts that a placement avoids.

@@ -146,7 +146,7 @@ func (s *State) growQueue(c *GrowQueue, down downHosts, r *Result) (bool, *refus
 	}
 	switch {
 	case c.ExpectedID == 0:
-		return false, refuse(code.InvalidArgument, "a growth needs the queue's id")
+		return false, refuse(code.InvalidArgument, "adding partitions needs the queue's id")
 	case c.Partitions == target:
 		return false, nil
 	case growing:
@@ -196,7 +196,7 @@ func (s *State) reportGrowth(c *GrowthReport, r *Result) (bool, *refusal) {
 			return false, nil
 		}
 		if !growing {
-			return false, refuse(code.MutationFenced, "the growth of queue %s was cancelled", q.Name)
+			return false, refuse(code.MutationFenced, "adding partitions to queue %s was cancelled", q.Name)
 		}
 		r.Queue = s.open(q, g)
 	case GrowthFinished:

@@ -155,7 +155,8 @@ func (s *State) mayHave(l Layout) *refusal {
 	switch {
 	case !l.Replicated():
 		return refuse(code.InvalidArgument,
-			"replicas: %d with %d witnesses is no layout: use 3, 5, or 2 with 1 witness", l.Replicas, l.Witnesses)
+			"replicas: %d with %d witnesses is not a valid layout: use 3, 5, or 2 with 1 witness",
+			l.Replicas, l.Witnesses)
 	case s.choose(s.d.loads(), nil, int(l.Replicas), int(l.Witnesses)) == nil:
 		refused := s.tooFewHosts(l.Replicas, l.Witnesses)
 		if len(s.d.hostStates) > 0 {

@@ -242,7 +242,8 @@ func (s *State) checkNewcomer(h Host) *refusal {
 	}
 	p := s.d.placements.at(ShardID)
 	if r, ok := p.OnHost(h.ID); ok && h.Role == HostWitness && r.Birth != BirthWitness {
-		return refuse(code.MutationFenced, "host %d holds the catalog and is no witness: give this host another id", h.ID)
+		return refuse(code.MutationFenced, "host %d holds the catalog and is not a witness: give this host another "+
+			"id", h.ID)
 	}
 	return nil
 }
@@ -344,7 +345,7 @@ func (s *State) configureQueue(c *ConfigureQueue, r *Result) (bool, *refusal) {
 		return false, nil
 	}
 	if next.Partitions != q.Options.Partitions {
-		return false, refuse(code.InvalidArgument, "queue %s has %d partitions: only a growth changes that", q.Name,
+		return false, refuse(code.InvalidArgument, "queue %s has %d partitions: add partitions to change that", q.Name,
 			q.Options.Partitions)
 	}
 	if c.Options.Version != q.Options.Version {

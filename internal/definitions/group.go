@@ -71,7 +71,7 @@ func (t *tenantPlanner) createGroup(c Change, q *queueSpec, g *groupSpec, want *
 		c.Options = append(c.Options, Difference{Option: "start", New: *g.Start})
 	}
 	if start.GetAt() == "address" && max(valueOf(q.Partitions), partitionsOf(t.queues[q.Name])) > 1 {
-		t.refuse(g.key+".start", "an address is of one partition, and queue %s has several: start by time", q.Name)
+		t.refuse(g.key+".start", "an address belongs to one partition, and queue %s has several: start by time", q.Name)
 	}
 	if home := valueOf(g.Home); home != 0 {
 		c.Options = append(c.Options, Difference{Option: "home", New: fmt.Sprint(home)})

@@ -71,11 +71,12 @@ func actOf(m *tierqv1.ActOnMessagesRequest) (Act, error) {
 	}
 	switch states = r.Search.In.States; {
 	case states&queue.StateFinished != 0:
-		return r, code.New(code.InvalidArgument, "query.states: no act changes a finished message: leave that state out")
+		return r, code.New(code.InvalidArgument, "query.states: a bulk action cannot change a finished message: "+
+			"leave that state out")
 	case states&queue.StatesDue != 0 && states&queue.StatesDue != queue.StatesDue:
 		// The removal of a key's ready message makes the next one ready, and the act would take that one too.
-		return r, code.New(code.InvalidArgument, "query.states: an act turns blocked messages into ready ones: "+
-			"name both states, or name addresses")
+		return r, code.New(code.InvalidArgument, "query.states: a bulk action turns blocked messages into ready "+
+			"ones: name both states, or name addresses")
 	}
 	from, badFrom := addressOf("from_address", m.GetFromAddress())
 	to, badTo := addressOf("to_address", m.GetToAddress())
@@ -106,8 +107,8 @@ func checkAct(m *tierqv1.ActOnMessagesRequest) error {
 func (s messageService) actInAll(ctx context.Context, m *tierqv1.ActOnMessagesRequest,
 	n int) (*tierqv1.ActOnMessagesResponse, error) {
 	if len(m.GetAddresses()) > 0 {
-		return nil, code.New(code.InvalidArgument, "partition: addresses are of one partition, the queue has %d: "+
-			"name it", n)
+		return nil, code.New(code.InvalidArgument, "partition: addresses belong to one partition, and the queue has "+
+			"%d: name it", n)
 	}
 	out, began := &tierqv1.ActOnMessagesResponse{}, time.Now()
 	var err error

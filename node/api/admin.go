@@ -200,7 +200,8 @@ func (s adminService) PurgeQueue(ctx context.Context, req *connect.Request[tierq
 func (s adminService) purgeAll(ctx context.Context, m *tierqv1.PurgeQueueRequest,
 	n int) (*tierqv1.PurgeQueueResponse, error) {
 	if !m.GetAll() {
-		return nil, code.New(code.InvalidArgument, "partition: to_address is of one partition, the queue has %d: name it", n)
+		return nil, code.New(code.InvalidArgument, "partition: to_address applies to one partition, and the queue "+
+			"has %d: name it", n)
 	}
 	return route.Each(s.PurgeQueue, func(parts []*tierqv1.PurgeQueueResponse) *tierqv1.PurgeQueueResponse {
 		out := &tierqv1.PurgeQueueResponse{Repeated: true}
@@ -218,7 +219,7 @@ func (s adminService) ConfigureQueue(ctx context.Context, req *connect.Request[t
 		return s.setLabels(ctx, m)
 	}
 	if m.GetOptions().GetVersion() == 0 {
-		return nil, code.New(code.InvalidArgument, "options.version: name the version that the change was decided on, as DescribeQueue tells it")
+		return nil, code.New(code.InvalidArgument, "options.version: set it to the version that DescribeQueue returned")
 	}
 	o := queueOptions(m.GetOptions())
 	o.Version = m.GetOptions().GetVersion()
@@ -245,7 +246,8 @@ func (s adminService) ResumeQueue(ctx context.Context, req *connect.Request[tier
 func (s adminService) ConfigureGroup(ctx context.Context, req *connect.Request[tierqv1.ConfigureGroupRequest]) (*connect.Response[tierqv1.ConfigureGroupResponse], error) {
 	m := req.Msg
 	if m.GetExpectedVersion() == 0 {
-		return nil, code.New(code.InvalidArgument, "expected_version: name the config version that the change was decided on, as ListGroups tells it")
+		return nil, code.New(code.InvalidArgument, "expected_version: set it to the config version that ListGroups "+
+			"returned")
 	}
 	if err := m.GetConfig().GetFilter().Validate(); err != nil {
 		return nil, err

@@ -165,8 +165,8 @@ func bearerToken(r *http.Request) (string, bool) {
 func (d Door) authorize(r *http.Request) (Bearer, *code.Error) {
 	token, ok := bearerToken(r)
 	if !ok {
-		return Bearer{}, code.New(code.NotAuthenticated, "this fleet wants a token: send it as "+
-			"`Authorization: Bearer TOKEN`, or give it to tierq with --token-file or TIERQ_TOKEN")
+		return Bearer{}, code.New(code.NotAuthenticated, "this fleet requires a token: send it as `Authorization: "+
+			"Bearer TOKEN`, or give it to tierq with --token-file or TIERQ_TOKEN")
 	}
 	caller, refused := d.identify(r.Context(), token, func() *code.Error {
 		return code.New(code.AuthFailed, "the token is unknown or was revoked: an operator makes another "+
@@ -185,7 +185,8 @@ func (d Door) authorize(r *http.Request) (Bearer, *code.Error) {
 	}
 	if tenant := r.Header.Get(tenantHeader); tenant != "" && tenant != caller.Tenant {
 		if !operator {
-			return caller, code.New(code.NotPermitted, "the token is for another tenant: only an operator's names one")
+			return caller, code.New(code.NotPermitted, "the token is for another tenant: only an operator's token "+
+				"may name a tenant")
 		}
 		caller.Tenant = tenant
 	}

@@ -30,7 +30,8 @@ func (s backupService) HoldLetters(ctx context.Context,
 		}
 	}
 	if s.hold == nil {
-		return nil, code.New(code.LimitReached, "this listener holds no letters: call the API of a full host")
+		return nil, code.New(code.LimitReached, "this listener cannot hold dead letters in place for a backup: call "+
+			"the API of a full host")
 	}
 	since, err := s.hold(ctx, req.Msg)
 	return route.Answer(&tierqv1.HoldLettersResponse{Since: since}, err)

@@ -92,7 +92,8 @@ func (s groupService) listDeadOfAll(ctx context.Context, m *tierqv1.ListDeadLett
 func (s groupService) redriveAll(ctx context.Context, m *tierqv1.RedriveDeadLettersRequest,
 	n int) (*tierqv1.RedriveDeadLettersResponse, error) {
 	if len(m.GetAddresses()) > 0 {
-		return nil, code.New(code.InvalidArgument, "partition: addresses are of one partition, the queue has %d: name it", n)
+		return nil, code.New(code.InvalidArgument, "partition: addresses belong to one partition, and the queue has "+
+			"%d: name it", n)
 	}
 	out := &tierqv1.RedriveDeadLettersResponse{}
 	var err error
@@ -111,7 +112,8 @@ func (s groupService) redriveAll(ctx context.Context, m *tierqv1.RedriveDeadLett
 func (s groupService) purgeDeadOfAll(ctx context.Context, m *tierqv1.PurgeDeadLettersRequest,
 	n int) (*tierqv1.PurgeDeadLettersResponse, error) {
 	if len(m.GetAddresses()) > 0 {
-		return nil, code.New(code.InvalidArgument, "partition: addresses are of one partition, the queue has %d: name it", n)
+		return nil, code.New(code.InvalidArgument, "partition: addresses belong to one partition, and the queue has "+
+			"%d: name it", n)
 	}
 	out := &tierqv1.PurgeDeadLettersResponse{}
 	var err error

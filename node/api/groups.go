@@ -123,7 +123,8 @@ func (s groupService) DeleteGroup(ctx context.Context, req *connect.Request[tier
 // oneStart refuses an address as the start of a group in several partitions.
 func oneStart(s *tierqv1.Start, n int) error {
 	if s.GetAt() == "address" {
-		return code.New(code.InvalidArgument, "partition: start.address is of one partition, the queue has %d: name it, or start by time", n)
+		return code.New(code.InvalidArgument, "partition: start.address applies to one partition, and the queue has "+
+			"%d: name it, or start by time", n)
 	}
 	return nil
 }
@@ -147,7 +148,7 @@ func (s groupService) ResetGroup(ctx context.Context, req *connect.Request[tierq
 
 func (s groupService) MoveGroup(ctx context.Context, req *connect.Request[tierqv1.MoveGroupRequest]) (*connect.Response[tierqv1.MoveGroupResponse], error) {
 	if req.Msg.GetToHost() == 0 {
-		return nil, code.New(code.InvalidArgument, "to_host: name the host that the group shall move to")
+		return nil, code.New(code.InvalidArgument, "to_host: name the host that the group should move to")
 	}
 	out, err := s.move(ctx, req)
 	if err != nil && (code.Is(refusal.Of(err), code.MutationFenced) ||

@@ -72,7 +72,7 @@ func (r *Settle) readRelease(m releaseRequest) error {
 	r.Delay, r.Hold, r.Unsent = nil, m.GetHold(), m.GetUnsent()
 	switch {
 	case r.Kind != SettleRelease && (r.Hold != "" || m.GetDelayMs() != 0):
-		return code.New(code.InvalidArgument, "delay_ms, hold: they go with neither at_lease_end nor leaving")
+		return code.New(code.InvalidArgument, "delay_ms, hold: they cannot be combined with at_lease_end or leaving")
 	case m.GetDelayMs() != 0:
 		r.Delay = new(time.Duration(m.GetDelayMs()) * time.Millisecond)
 	}

@@ -71,7 +71,7 @@ func checkQuery(q *tierqv1.MessageQuery) error {
 	}
 	for _, state := range q.GetStates() {
 		if state < tierqv1.MessageState_MESSAGE_STATE_READY || state > tierqv1.MessageState_MESSAGE_STATE_FINISHED {
-			return code.New(code.InvalidArgument, "query.states: %d is no state: name one such as "+
+			return code.New(code.InvalidArgument, "query.states: %d is not a state: name one such as "+
 				"MESSAGE_STATE_RETRYING", state)
 		}
 	}

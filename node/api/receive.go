@@ -135,7 +135,7 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 	size answerSize) (*tierqv1.ReceiveResponse, error) {
 	if r.MinIndex != 0 {
 		return nil, code.New(code.InvalidArgument,
-			"partition: min_index is of one partition, queue %q has %d: name it", r.Queue, n)
+			"partition: min_index applies to one partition, and queue %q has %d: name it", r.Queue, n)
 	}
 	r.QueueID = cmp.Or(r.QueueID, new(atomic.Uint64))
 	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}

@@ -241,8 +241,8 @@ func (j *job) begin(ctx context.Context) error {
 		return err
 	}
 	if len(req.Labels) > 0 && !r.Labelled {
-		return code.New(code.LimitReached, "the host knows no labels of queues: finish the upgrade, "+
-			"abort this restore, and begin it anew")
+		return code.New(code.LimitReached, "the host knows no labels of queues: finish the upgrade, abort this "+
+			"restore, and start it again")
 	}
 	j.finished = r.Finished
 	if int(r.Partitions) != len(j.q.Partitions) {

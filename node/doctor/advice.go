@@ -118,7 +118,7 @@ func (p Partition) RoundAdvice(round *tierqv1.CheckRound) string {
 			return "the partition has one replica, so there is nothing to compare: " +
 				advice.In(p.Tenant, "tierq shard verify %s", p.Queue) + " reads its state"
 		}
-		texts = append(texts, "no difference was found, but not all replicas were compared, which is no alarm: "+
+		texts = append(texts, "no difference was found, but not all replicas were compared, which is not a fault: "+
 			"see REASON, and repeat "+p.Command("check"))
 	default:
 		texts = append(texts, "the verdict is "+round.Verdict+": see RB-2 of the runbook")
@@ -141,8 +141,8 @@ func (p Partition) wrongAdvice(host uint64, reason string, heal bool) string {
 }
 
 func (p Partition) allWrongAdvice() string {
-	return fmt.Sprintf("all full replicas are quarantined, so the partition stands still: see %s, "+
-		"then restore a backup or run %s", p.Command("diff"), p.Command("release", "--host HOST"))
+	return fmt.Sprintf("all full replicas are quarantined, so the partition is unavailable: see %s, then restore a "+
+		"backup or run %s", p.Command("diff"), p.Command("release", "--host HOST"))
 }
 
 func (p Partition) undecidedAdvice(serving uint64) string {
@@ -150,6 +150,6 @@ func (p Partition) undecidedAdvice(serving uint64) string {
 	if serving != 0 {
 		what += fmt.Sprintf("; host %d serves", serving)
 	}
-	return fmt.Sprintf("%s: see %s, then give up one side with %s",
+	return fmt.Sprintf("%s: see %s, then discard one side with %s",
 		what, p.Command("diff"), p.Command("rebuild", "--host HOST"))
 }

@@ -145,7 +145,7 @@ func TestFindingsFoldUnderAFullQueue(t *testing.T) {
 	require.Equal(t, []string{
 		"urgent: Queue q is full or nearly full +unused-group +schedules +dead-letters q[no-consumer]",
 		"warn: A schedule of q/1 does not fire",
-		"warn: The dead letters of group namesake/g cannot move on",
+		"warn: The dead letters of group namesake/g cannot move to their dead-letter queue",
 	}, folded(e))
 	require.Contains(t, e.Cards()[0].Cause.Remedy, "`tierq queue configure q --max-bytes 20 --tenant shop`")
 }

@@ -44,7 +44,7 @@ func (e *Examination) partitionClock(s subject, p *tierqv1.Partition) {
 		return
 	}
 	if f := e.find(partitionAhead, s); f != nil {
-		f.say("its clock is %v ahead of the hosts', and comes back by 6 minutes an hour",
+		f.say("its clock is %v ahead of the hosts', and the gap shrinks by 6 minutes an hour",
 			(time.Duration(p.ClockAheadMs) * time.Millisecond).Round(time.Second))
 	}
 }

@@ -62,7 +62,7 @@ func TestTellsOfReplicas(t *testing.T) {
 		{FromHost: 3, Step: "blocked", Why: "draining", Reason: "let another full host join"},
 	})
 	require.Equal(t, []string{
-		"replicas | warn | q/0 | the replica on host 2 is lost, and is made anew there: removes its data",
+		"replicas | warn | q/0 | the replica on host 2 is lost, and is rebuilt there: removes its data",
 		"replicas | warn | acme/q/1 | the replica on host 2 is damaged, and is replaced on host 4: catch-up",
 		"replicas | warn | (catalog) | the replica on host 3 is to leave its host and cannot be replaced now: " +
 			"let another full host join",

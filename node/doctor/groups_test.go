@@ -73,7 +73,7 @@ func TestGroupsOfAFleetWithAHostDown(t *testing.T) {
 		"warn: Host 2 is silent",
 		"warn: 1,199 partitions have a replica that is down or behind",
 		"warn: 1,200 partitions keep new messages on one disk",
-		"warn: 1,200 partitions would stand still if one more host stopped",
+		"warn: 1,200 partitions would be unavailable if one more host stopped",
 	}, titles(e))
 	groups := e.Groups()
 	require.EqualValues(t, 2, groups[1].Examples[0].Host)
@@ -104,7 +104,7 @@ func TestTitles(t *testing.T) {
 		"warn: Tenant acme is at or near a quota": func(e *Examination) {
 			e.Tenants([]*tierqv1.Tenant{{Name: "acme", Groups: scarce, Leases: scarce}})
 		},
-		"warn: The dead letters of group q/g cannot move on": func(e *Examination) {
+		"warn: The dead letters of group q/g cannot move to their dead-letter queue": func(e *Examination) {
 			q := queueOf("q", on(1, 2, 3), on(1, 2, 3))
 			e.Queue("", q, []*tierqv1.Group{{Name: "g", Partitions: []*tierqv1.Group{
 				{HomeHost: 1, Parked: parked}, {Partition: 1, HomeHost: 2, Parked: parked}}}})

@@ -27,7 +27,8 @@ func (e *Examination) Growths(tenant, queue string, gs []*tierqv1.Growth) {
 
 // GrowthText is a growth as a sentence.
 func GrowthText(g *tierqv1.Growth) string {
-	text := fmt.Sprintf("it grows from %d to %d partitions and is at %s", g.GetFrom(), g.GetTo(), g.GetPhase())
+	text := fmt.Sprintf("it grows from %d to %d partitions and is in the phase %s",
+		g.GetFrom(), g.GetTo(), g.GetPhase())
 	if ms := g.GetForMs(); ms > 0 {
 		text += fmt.Sprintf(", for %v", (time.Duration(ms) * time.Millisecond).Round(time.Second))
 	}
@@ -35,7 +36,7 @@ func GrowthText(g *tierqv1.Growth) string {
 		text += ": " + g.GetWaits()
 	}
 	if g.GetPhase() != "last-look" {
-		text += " (" + advice.Command("tierq queue grow %s --cancel", g.GetQueue()) + " takes it back)"
+		text += " (" + advice.Command("tierq queue grow %s --cancel", g.GetQueue()) + " cancels that)"
 	}
 	return text
 }

@@ -14,13 +14,13 @@ func (e *Examination) health(h *tierqv1.Host) {
 	case h.Health == "" || !h.Runs():
 	case h.Stalled() && h.HealthCause == tierqv1.CauseDisk:
 		if f := e.find(diskStalled, s.because(e.silence(h.Id))); f != nil {
-			f.say("the disk of host %d has not ended a write for %v: look for a frozen file system, a lost volume "+
-				"or a failing device", h.Id, delayOf(h))
+			f.say("the disk of host %d has not completed a write for %v: look for a frozen file system, a lost "+
+				"volume or a failing device", h.Id, delayOf(h))
 		}
 	case h.Stalled():
 		if f := e.find(engineStalled, s.because(e.silence(h.Id))); f != nil {
-			f.say("the Raft engine of host %d has stood still for %v, and no write is waiting: check its CPU, its "+
-				"memory and its log", h.Id, delayOf(h))
+			f.say("the Raft engine of host %d has made no progress for %v, and no write is waiting: check its CPU, "+
+				"its memory and its log", h.Id, delayOf(h))
 		}
 	case hasSlowDisk(h):
 		if f := e.find(diskSlow, s.because(cause{fault: fault{diskSlow, h.Id, 0}})); f != nil {

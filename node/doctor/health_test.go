@@ -42,10 +42,10 @@ func TestNamesTheSickHostOrLink(t *testing.T) {
 		row, card, runbook string
 	}{
 		"a stalled disk": {func(h hosts) { sicken(h[1], "stalled", "disk", 12_340) },
-			"health | fail | host 1 | the disk of host 1 has not ended a write for 12.3s",
+			"health | fail | host 1 | the disk of host 1 has not completed a write for 12.3s",
 			"fail: The disk of host 1 is stalled" + effects, "RB-23"},
 		"a stalled engine": {func(h hosts) { sicken(h[1], "stalled", "engine", 2000) },
-			"health | fail | host 1 | the Raft engine of host 1 has stood still for 2s",
+			"health | fail | host 1 | the Raft engine of host 1 has made no progress for 2s",
 			"fail: The Raft engine of host 1 is stalled" + effects, "RB-23"},
 		"a slow disk": {func(h hosts) { sicken(h[1], "slow", "disk", 300) },
 			"health | warn | host 1 | the disk of host 1 takes 300ms",

@@ -61,8 +61,8 @@ func (e *Examination) apiAddresses(hosts []*tierqv1.Host) {
 	for _, h := range hosts {
 		unspecified := h.ApiUnspecified || address.Unspecified(h.Api) // An older host passes the address on.
 		if f := e.unless(!unspecified || len(hosts) == 1, apiUnspecified, ofHost(h.Id)); f != nil {
-			f.say("its api address is unspecified, so clients are not told it: in its file, move the address to " +
-				"listen.api, and set its api to the address that clients reach, or to none")
+			f.say("its api address is unspecified, so it cannot be advertised to clients: in its file, move the " +
+				"address to listen.api, and set its api to the address that clients reach, or to none")
 		}
 	}
 }
@@ -113,11 +113,11 @@ func (e *Examination) clocks(hosts []*tierqv1.FleetHost) {
 		}
 		off := time.Duration(h.ClockOffsetMs-offsets[len(offsets)/2]) * time.Millisecond
 		if f := e.unless(!h.ClockRefused, clockRefused, ofHost(h.Id)); f != nil {
-			f.say("its clock is refused, so it stamps and delivers nothing: set it right, "+
-				"or see `tierq doctor --accept-clock %d`; it is %v ahead of the others", h.Id, off)
+			f.say("its clock is refused, so it publishes and delivers nothing: correct the clock, or see `tierq "+
+				"doctor --accept-clock %d`; it is %v ahead of the others", h.Id, off)
 		}
 		if f := e.unless(h.ClockRefused || off.Abs() <= clockAgreement, clockOff, ofHost(h.Id)); f != nil {
-			f.say("its clock is %v ahead of the others: set it right", off)
+			f.say("its clock is %v ahead of the others: correct the clock", off)
 		}
 	}
 }

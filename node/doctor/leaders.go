@@ -41,7 +41,7 @@ func (e *Examination) leader(s subject, p *tierqv1.Partition) {
 	case p.QuorumState == stateQuarantined: // The finding about its quorum says why it stands still.
 	default:
 		if f := e.unless(!p.Stale, leaderUnconfirmed, s); f != nil {
-			f.say("no quorum has confirmed host %d as the leader in time, so the figures may be old: look again",
+			f.say("no quorum has confirmed host %d as the leader in time, so the counts may be out of date: try again",
 				p.LeaderHost)
 		}
 	}
@@ -64,7 +64,7 @@ func (e *Examination) whyNoLeader(p *tierqv1.Partition) string {
 	case !e.cuts.HasQuorum(p, e.alive):
 		return ", because Raft does not link a majority of its hosts: see the rows of the check `ports`"
 	case len(silentFull) > 0:
-		return fmt.Sprintf("%s, the running replicas lack entries or a proof: bring back %s",
+		return fmt.Sprintf("%s, the running replicas lack entries or are not verified yet: bring back %s",
 			majorityRuns, HostNames(silentFull))
 	case len(e.cuts) > 0:
 		return majorityRuns + ", see the rows of the check `ports`"

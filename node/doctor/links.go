@@ -38,14 +38,14 @@ func (e *Examination) linkText(f fault, hosts []*tierqv1.Host) string {
 	case hostFar:
 		h := hosts[slices.IndexFunc(hosts, func(h *tierqv1.Host) bool { return h.Id == f.a })]
 		if h.HealthDelayMs == 0 {
-			return fmt.Sprintf("the links of host %d lose packets: look for a failing network card or a full line at "+
-				"its machine", f.a)
+			return fmt.Sprintf("the links of host %d lose packets: look for a failing network card or a saturated "+
+				"link at its machine", f.a)
 		}
 		return fmt.Sprintf("the links of host %d are slow, with round trips of up to %v: look for lost packets or a "+
-			"full line at its machine", f.a, delayOf(h))
+			"saturated link at its machine", f.a, delayOf(h))
 	}
 	return fmt.Sprintf("the link between hosts %d and %d is slow: it loses packets, or its round trip is too long "+
-		"for a commit. Look for a failing device or a full line", f.a, f.b)
+		"for a commit. Look for a failing device or a saturated link", f.a, f.b)
 }
 
 // thirdHosts names the hosts that Raft links with both ends of a cut, as in "; host 3 hears both".

@@ -26,8 +26,8 @@ func (e *Examination) Loops(tenant string, queues []string, groupsOf func(queue 
 		}
 		if f := e.unless(way == nil, deadLetterLoop, ofQueue(tenant, name)); f != nil {
 			f.names.name = w.sender(name, way[1])
-			f.say("dead letters come back to it, until they have gone round too often and stay: %s: "+
-				"let a group name another dead-letter queue, or none, as %s does", strings.Join(way, " -> "),
+			f.say("its dead letters return to it in a loop, until they reach the limit of moves: %s: let a group "+
+				"name another dead-letter queue, or none, as %s does", strings.Join(way, " -> "),
 				advice.Command("tierq group configure %s %s --dead-letter-queue=", name, f.names.name))
 		}
 	}

@@ -102,16 +102,16 @@ func (c cost) text(q *tierqv1.Queue) string {
 	case harmless:
 		return ""
 	case readOnly:
-		what = "is read-only because it is strict and one full replica is left: deliveries and acks go on"
+		what = "is read-only because it is strict and one full replica is left: deliveries and acks continue"
 	case onlyCopyGone:
-		what = "stands still because that host has messages that no other has: it must come back"
+		what = "is unavailable because that host has messages that no other has: it must come back"
 	case noFullReplica:
-		what = "stands still because no full replica is left"
+		what = "is unavailable because no full replica is left"
 	case noQuorum:
-		what = fmt.Sprintf("stands still because %d of its %d voters are left, and %d are needed: "+
-			"nothing is published or acked until one is back", c.left, c.voters, c.voters/2+1)
+		what = fmt.Sprintf("is unavailable because %d of its %d voters are left, and %d are needed: nothing is "+
+			"published or acked until one is back", c.left, c.voters, c.voters/2+1)
 		if q.Replicas == 1 && c.voters == 1 {
-			what = "stands still because that host has its only replica"
+			what = "is unavailable because that host has its only replica"
 		}
 	}
 	return fmt.Sprintf("if host %d stops now, queue %s %s", c.host, q.Name, what)

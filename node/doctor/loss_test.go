@@ -48,7 +48,7 @@ func TestCostOfNextFailure(t *testing.T) {
 func TestNextLossWithoutQuorum(t *testing.T) {
 	q := &tierqv1.Queue{Name: "orders", Partitions: []*tierqv1.Partition{{Replicas: []*tierqv1.Replica{
 		{Host: 1, Role: "full"}, {Host: 2, Role: "full"}, {Host: 3, Role: "witness"}}}}}
-	for witnessAlive, want := range map[bool]string{true: "would stand still", false: "has too few voters left"} {
+	for witnessAlive, want := range map[bool]string{true: "would be unavailable", false: "has too few voters left"} {
 		e := Examination{alive: map[uint64]bool{1: true, 3: witnessAlive}}
 		e.NextLoss("", q)
 		require.Len(t, e.Groups(), 1)

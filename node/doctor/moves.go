@@ -69,9 +69,9 @@ func moveText(m *tierqv1.ReplicaMove) string {
 	case m.Step == "blocked":
 		return fmt.Sprintf("%s and cannot be replaced now: %s", what, m.Reason)
 	case m.ToHost == 0:
-		return fmt.Sprintf("%s, and leaves without a successor: %s", what, m.Step)
+		return fmt.Sprintf("%s, and is removed without a replacement: %s", what, m.Step)
 	case m.ToHost == m.FromHost && RebuildStep(m.Step) != "":
-		return fmt.Sprintf("%s, and is made anew there: %s", what, RebuildStep(m.Step))
+		return fmt.Sprintf("%s, and is rebuilt there: %s", what, RebuildStep(m.Step))
 	}
 	return fmt.Sprintf("%s, and is replaced on host %d: %s", what, m.ToHost, m.Step)
 }
@@ -82,9 +82,9 @@ func RebuildStep(step string) string { return rebuildSteps[step] }
 var rebuildSteps = map[string]string{
 	"planned":  "waits until the fleet has fewer moves under way",
 	"blocked":  "cannot be done now",
-	"yield":    "hands its homes over",
+	"yield":    "moves its homes to other hosts",
 	"clear":    "leaves the shard",
 	"wipe":     "removes its data",
 	"add":      "the new replica is added",
-	"catch-up": "the new replica is filled",
+	"catch-up": "the new replica catches up",
 }

@@ -102,74 +102,74 @@ var problems = [problemCount]description{
 		check: "health", result: Fail,
 		one:  "the disk of {it} is stalled",
 		many: "the disks of {n} hosts are stalled",
-		remedy: "Such a host runs, but its writes do not end, so healthy hosts take over its leaders and homes. On " +
-			"its machine, look for a frozen file system, a lost volume or a failing device, until `tierq " +
-			"status` calls it healthy; see RB-23 of the runbook.",
+		remedy: "The host is running, but its disk writes do not complete, so healthy hosts take over its leaders " +
+			"and homes. On its machine, look for a frozen file system, a lost volume or a failing device, until " +
+			"`tierq status` calls it healthy; see RB-23 of the runbook.",
 	},
 	engineStalled: {
 		check: "health", result: Fail,
 		one:  "the Raft engine of {it} is stalled",
 		many: "the Raft engines of {n} hosts are stalled",
-		remedy: "Such a host runs, but applies nothing, so healthy hosts take over its leaders and homes. Check its " +
-			"CPU, its memory and its log, and restart it if `tierq status` still calls it stalled; see RB-23 of " +
-			"the runbook.",
+		remedy: "The host is running, but applies no log entries, so healthy hosts take over its leaders and homes. " +
+			"Check its CPU, its memory and its log, and restart it if `tierq status` still calls it stalled; see " +
+			"RB-23 of the runbook.",
 	},
 	hostCutOff: {
 		check: "links", result: Fail,
 		one:  "{it} is cut off from the other hosts",
 		many: "{n} hosts are cut off from the other hosts",
-		remedy: "Such a host runs, but has no vote and gets no copies. Check its network, its firewall, and that " +
-			"its `listen.raft` fits the address that `tierq host list` shows; see RB-24 of the runbook.",
+		remedy: "The host is running, but cannot vote and receives no data. Check its network, its firewall, and " +
+			"that its `listen.raft` fits the address that `tierq host list` shows; see RB-24 of the runbook.",
 	},
 	hostsCutApart: {
 		check: "links", result: Fail,
 		one:  "{it} do not reach each other",
 		many: "{n} pairs of hosts do not reach each other",
-		remedy: "Both hosts run, but neither gets copies from the other, so stop or replace no host. Mend the route " +
-			"or the firewall between the raft and peer addresses that `tierq host list` shows; see RB-24 of the " +
-			"runbook.",
+		remedy: "Both hosts are running, but cannot replicate to each other, so do not stop or replace any host. Fix " +
+			"the route or the firewall between the raft and peer addresses that `tierq host list` shows; see RB-24 " +
+			"of the runbook.",
 	},
 	hostUnheard: {
 		check: "hosts", result: Warn,
 		one:  "only some hosts hear {it}",
 		many: "only some hosts hear {n} hosts",
-		remedy: "Such a host runs, so do not replace it. Mend the route or the firewall between the peer addresses " +
+		remedy: "The host is running, so do not replace it. Fix the route or the firewall between the peer addresses " +
 			"that `tierq host list` shows; see RB-24 of the runbook.",
 	},
 	hostUnjoined: {
 		check: "hosts", result: Warn,
 		one:  "{it} has not joined the fleet yet",
 		many: "{n} hosts have not joined the fleet yet",
-		remedy: "The fleet lacks the vote of such a host, which can join only while the catalog has a leader. Start " +
-			"the host, or see its log if it runs, until `tierq status` lists it.",
+		remedy: "The host has no vote until it joins, and it can join only while the catalog has a leader. Start the " +
+			"host, or see its log if it runs, until `tierq status` lists it.",
 	},
 	diskSlow: {
 		check: "health", result: Warn,
 		one:  "the disk of {it} is slow",
 		many: "the disks of {n} hosts are slow",
-		remedy: "Healthy hosts take over the leaders and homes of such a host. On its machine, look for other " +
-			"writers, a throttled volume or a failing device, until `tierq status` calls it healthy; see RB-23 " +
-			"of the runbook.",
+		remedy: "Healthy hosts take over the leaders and homes of a slow host. On its machine, look for other " +
+			"writers, a throttled volume or a failing device, until `tierq status` calls it healthy; see RB-23 of " +
+			"the runbook.",
 	},
 	hostFar: {
 		check: "links", result: Warn,
 		one:  "the links of {it} are slow",
 		many: "the links of {n} hosts are slow",
-		remedy: "Healthy hosts take over the leaders and homes of such a host. Look for lost packets or a full line " +
-			"at its machine, until `tierq status` calls it healthy; see RB-24 of the runbook.",
+		remedy: "Healthy hosts take over the leaders and homes of a slow host. Look for lost packets or a saturated " +
+			"link at its machine, until `tierq status` calls it healthy; see RB-24 of the runbook.",
 	},
 	linkSlow: {
 		check: "links", result: Warn,
 		one:  "the link between {it} is slow",
 		many: "{n} links between hosts are slow",
-		remedy: "A publish that needs such a link waits for it, or is refused. Look for lost packets or a full line " +
-			"between the raft addresses that `tierq host list` shows; see RB-24 of the runbook.",
+		remedy: "A publish that needs such a link waits for it, or is refused. Look for lost packets or a saturated " +
+			"link between the raft addresses that `tierq host list` shows; see RB-24 of the runbook.",
 	},
 	peerPortRelayed: {
 		check: "ports", result: Warn,
 		one:  "some hosts reach the peer port of {it} only through a third host",
 		many: "some hosts reach the peer ports of {n} hosts only through a third host",
-		remedy: "Calls go on, and depend on the third host. Mend the route or the firewall between the peer " +
+		remedy: "Calls still work, but depend on the third host. Fix the route or the firewall between the peer " +
 			"addresses that `tierq host list` shows; see RB-24 of the runbook.",
 	},
 	homeStalled: {
@@ -183,28 +183,28 @@ var problems = [problemCount]description{
 		check: "clock", result: Fail,
 		one:  "the clock of {it} is refused",
 		many: "the clocks of {n} hosts are refused",
-		remedy: "Such a host publishes and delivers nothing. Mend its time service, and compare with `tierq " +
-			"doctor --accept-clock HOST`; see RB-17 of the runbook.",
+		remedy: "The host publishes and delivers nothing. Fix its time service, and compare with `tierq doctor " +
+			"--accept-clock HOST`; see RB-17 of the runbook.",
 	},
 	clocksTied: {
 		check: "clock", result: Fail,
 		one:  "the clock of {it} is disputed",
 		many: "the clocks of {n} hosts differ, and no majority decides",
-		remedy: "No message ends by a disputed clock, but delays, expiry and schedules may be late. Mend the time " +
-			"service of the wrong host (`timedatectl`), and start the hosts that are down; see RB-17 of the runbook.",
+		remedy: "No message expires early, but delays, expiry and schedules may be late. Fix the time service of the " +
+			"wrong host (`timedatectl`), and start the hosts that are down; see RB-17 of the runbook.",
 	},
 	noCatalogLeader: {
 		check: "catalog", result: Fail,
 		one: "the catalog has no leader",
 		remedy: "Queues, tenants and hosts cannot be changed until a majority of the catalog's hosts elects a " +
-			"leader. Start the hosts that `tierq status` shows as not alive, and mend the ports that it names; see " +
+			"leader. Start the hosts that `tierq status` shows as not alive, and open the ports that it names; see " +
 			"RB-4 of the runbook.",
 	},
 	allQuarantined: {
 		check: "standing", result: Fail,
 		one:  "partition {it} has no sound replica",
 		many: "{n} partitions have no sound replica",
-		remedy: "Such a partition stands still. Read `tierq shard diff QUEUE/PARTITION`, then restore a backup or " +
+		remedy: "The partition is unavailable. Read `tierq shard diff QUEUE/PARTITION`, then restore a backup or " +
 			"release the least wrong replica; see RB-2 of the runbook.",
 	},
 	replicasFlawed: {
@@ -218,8 +218,8 @@ var problems = [problemCount]description{
 		check: "standing", result: Fail,
 		one:  "the replicas of {it} disagree",
 		many: "the replicas of {n} partitions disagree",
-		remedy: "The fleet cannot tell which side is wrong. Choose by `tierq shard diff QUEUE/PARTITION`, and " +
-			"rebuild the wrong side; see RB-2 of the runbook.",
+		remedy: "The fleet cannot tell which side is wrong. Compare them with `tierq shard diff QUEUE/PARTITION`, " +
+			"and rebuild the wrong side; see RB-2 of the runbook.",
 	},
 	quarantineWaits: {
 		check: "standing", result: Fail, perReplica: true,
@@ -232,8 +232,8 @@ var problems = [problemCount]description{
 		check: "standing", result: Fail, perReplica: true,
 		one:  "a replica of {it} is quarantined and will be healed",
 		many: "{n} replicas are quarantined and will be healed",
-		remedy: "The fleet heals them by itself, and `tierq shard watch QUEUE/PARTITION` shows how far it is. " +
-			"Check the host's disk and memory; see RB-2 of the runbook.",
+		remedy: "The fleet heals them by itself, and `tierq shard watch QUEUE/PARTITION` shows the progress. Check " +
+			"the host's disk and memory; see RB-2 of the runbook.",
 	},
 	digestsDiffer: {
 		check: "digests", result: Fail,
@@ -245,15 +245,15 @@ var problems = [problemCount]description{
 		check: "leader", result: Fail,
 		one:  "partition {it} has no leader",
 		many: "{n} partitions have no leader",
-		remedy: "Nothing is published or delivered there until a majority of the replicas elects a leader. Start " +
-			"the hosts that `tierq status` shows as not alive, a full host first, and mend the ports that it names; " +
-			"see RB-4 of the runbook.",
+		remedy: "Nothing is published or delivered there until a majority of the replicas elects a leader. Start the " +
+			"hosts that `tierq status` shows as not alive, a full host first, and open the ports that it names; see " +
+			"RB-4 of the runbook.",
 	},
 	groupIncomplete: {
 		check: "everywhere", result: Fail,
 		one:  "group {it} is missing from some partitions",
 		many: "{n} groups are missing from some partitions",
-		remedy: "Such a group gets no messages from those partitions. Complete it with `tierq group create QUEUE " +
+		remedy: "The group gets no messages from those partitions. Complete it with `tierq group create QUEUE " +
 			"GROUP`, or delete it with `tierq group delete QUEUE GROUP`.",
 	},
 	homeMisplaced: {
@@ -267,7 +267,7 @@ var problems = [problemCount]description{
 		check: "in-flight", result: Fail,
 		one:    "group {it} counts more messages in flight than it has",
 		many:   "{n} groups count more messages in flight than they have",
-		remedy: "This should never last: run `tierq doctor QUEUE` again, and report a bug if it does.",
+		remedy: "This should be temporary: run `tierq doctor QUEUE` again, and report a bug if the finding stays.",
 	},
 	inFlightOverLimit: {
 		check: "limits", result: Fail,
@@ -280,7 +280,7 @@ var problems = [problemCount]description{
 		check: "retrying", result: Fail,
 		one:    "group {it} counts more retries than unfinished messages",
 		many:   "{n} groups count more retries than unfinished messages",
-		remedy: "This should never last: run `tierq doctor QUEUE` again, and report a bug if it does.",
+		remedy: "This should be temporary: run `tierq doctor QUEUE` again, and report a bug if the finding stays.",
 	},
 	hostSilent: {
 		check: "hosts", result: Warn,
@@ -294,13 +294,13 @@ var problems = [problemCount]description{
 		check: "repair", result: Warn,
 		one:  "the replicas of {it} cannot all be repaired",
 		many: "the replicas of {n} hosts cannot all be repaired",
-		remedy: "Start the host, or mend what the finding names. `tierq host list --moves` lists the replicas that " +
+		remedy: "Start the host, or fix what the finding names. `tierq host list --moves` lists the replicas that " +
 			"are due, and usually another host must join; see RB-21 of the runbook.",
 	},
 	repairDue: {
 		check: "repair", result: Warn,
-		one:  "the fleet will make the replicas of {it} anew",
-		many: "the fleet will make the replicas of {n} hosts anew",
+		one:  "the fleet will rebuild the replicas of {it} on other hosts",
+		many: "the fleet will rebuild the replicas of {n} hosts on other hosts",
 		remedy: "The fleet does this by itself. If the host is away for planned work, run `tierq host pause-repair " +
 			"HOST --for 2h`; see RB-21 of the runbook.",
 	},
@@ -308,8 +308,8 @@ var problems = [problemCount]description{
 		check: "repair", result: Warn,
 		one:  "{it} is repaired, and has no replica left",
 		many: "{n} hosts are repaired, and have no replica left",
-		remedy: "No queue depends on such a host. Start the host to have a spare again, or, if it is gone for good, " +
-			"run `tierq host remove HOST --lost`; see RB-21 of the runbook.",
+		remedy: "No queue depends on the host. Start the host to have a spare again, or, if it is gone for good, run " +
+			"`tierq host remove HOST --lost`; see RB-21 of the runbook.",
 	},
 	repairPaused: {
 		check: "repair", result: Warn,
@@ -321,21 +321,21 @@ var problems = [problemCount]description{
 		check: "ports", result: Warn,
 		one:  "{it} has no vote",
 		many: "{n} hosts have no vote",
-		remedy: "Such a host runs, but Raft does not reach it, so it counts as lost. Make its `listen.raft` fit the " +
-			"address that `tierq host list` shows, and open that port both ways; see RB-6 of the runbook.",
+		remedy: "The host is running, but Raft does not reach it, so it counts as lost. Make its `listen.raft` fit " +
+			"the address that `tierq host list` shows, and open that port both ways; see RB-6 of the runbook.",
 	},
 	raftLinkCut: {
 		check: "ports", result: Warn,
 		one:  "some hosts do not reach the Raft port of {it}",
 		many: "some hosts do not reach the Raft ports of {n} hosts",
-		remedy: "Two such hosts cannot vote for each other. Open the Raft ports that `tierq host list` shows between " +
-			"all hosts; see RB-24 of the runbook.",
+		remedy: "Hosts that do not reach each other cannot vote for each other. Open the Raft ports that `tierq host " +
+			"list` shows between all hosts; see RB-24 of the runbook.",
 	},
 	peerPortCut: {
 		check: "ports", result: Warn,
 		one:  "some hosts do not reach the peer port of {it}",
 		many: "some hosts do not reach the peer ports of {n} hosts",
-		remedy: "No third host relays these calls, so none is forwarded to such a host, and the partitions that it " +
+		remedy: "No third host relays these calls, so no call is forwarded to the host, and the partitions that it " +
 			"leads count one copy. Make its `listen.peer` fit the address that `tierq host list` shows, and open " +
 			"that port; see RB-24 of the runbook.",
 	},
@@ -349,16 +349,16 @@ var problems = [problemCount]description{
 		check: "clock", result: Warn,
 		one:  "the clock of {it} is off",
 		many: "the clocks of {n} hosts are off",
-		remedy: "Mend the host's time service (`timedatectl`) before the fleet refuses its clock. See RB-17 of " +
-			"the runbook.",
+		remedy: "Fix the host's time service (`timedatectl`) before the fleet refuses its clock. See RB-17 of the " +
+			"runbook.",
 	},
 	partitionAhead: {
 		check: "clock", result: Warn,
 		one:  "the clock of partition {it} is ahead",
 		many: "the clocks of {n} partitions are ahead",
-		remedy: "Check the hosts' time (`timedatectl`), and wait if it is right: new delays and due times hold, and " +
-			"messages show times that are ahead. If the lead is too long for that, publish to a new queue; see " +
-			"RB-17 of the runbook.",
+		remedy: "Check the hosts' time (`timedatectl`), and wait if it is right: new delays and due times still " +
+			"work, but messages show timestamps in the future. If the clock is too far ahead to wait, publish to a " +
+			"new queue; see RB-17 of the runbook.",
 	},
 	hostUnreachable: {
 		check: "addresses", result: Warn,
@@ -401,7 +401,7 @@ var problems = [problemCount]description{
 		check: "replicas", result: Warn, perReplica: true,
 		one:  "a replica is being replaced",
 		many: "{n} replicas are being replaced",
-		remedy: "The fleet does this by itself, and `tierq host list --moves` shows how far it is. Keep the other " +
+		remedy: "The fleet does this by itself, and `tierq host list --moves` shows the progress. Keep the other " +
 			"hosts running meanwhile.",
 	},
 	layoutChanging: {
@@ -415,22 +415,22 @@ var problems = [problemCount]description{
 		check: "catch-up", result: Warn, perReplica: true,
 		one:  "a damaged replica of {it} is healing",
 		many: "{n} damaged replicas are healing",
-		remedy: "The fleet does this by itself, and `tierq shard watch QUEUE/PARTITION` shows how far it is. " +
-			"Check the host's disk and memory; see RB-2 of the runbook.",
+		remedy: "The fleet does this by itself, and `tierq shard watch QUEUE/PARTITION` shows the progress. Check " +
+			"the host's disk and memory; see RB-2 of the runbook.",
 	},
 	replicaCatchesUp: {
 		check: "catch-up", result: Warn, perReplica: true,
 		one:  "a replica of {it} is catching up",
 		many: "{n} replicas are catching up",
-		remedy: "Keep the other hosts running meanwhile. `tierq shard watch QUEUE/PARTITION` shows how far a " +
-			"replica is, or why it waits; see RB-1 of the runbook.",
+		remedy: "Keep the other hosts running meanwhile. `tierq shard watch QUEUE/PARTITION` shows a replica's " +
+			"progress, or why it waits; see RB-1 of the runbook.",
 	},
 	quorumQuarantined: {
 		check: "quorum", result: Warn, level: Urgent,
-		one:  "partition {it} stands still in quarantine",
-		many: "{n} partitions stand still in quarantine",
-		remedy: "No sound full replica runs. Start the host of one, which `tierq shard digest QUEUE` names; see " +
-			"RB-2 of the runbook.",
+		one:  "partition {it} is unavailable because of a quarantine",
+		many: "{n} partitions are unavailable because of a quarantine",
+		remedy: "No sound full replica is running. Start a host that has one, which `tierq shard digest QUEUE` " +
+			"names; see RB-2 of the runbook.",
 	},
 	quorumElecting: {
 		check: "quorum", result: Warn,
@@ -450,7 +450,7 @@ var problems = [problemCount]description{
 		check: "quorum", result: Warn,
 		one:  "partition {it} has a replica that is down or behind",
 		many: "{n} partitions have a replica that is down or behind",
-		remedy: "Publishes and deliveries go on. Start a silent host, or follow its catch-up with `tierq shard " +
+		remedy: "Publishes and deliveries continue. Start a silent host, or follow its catch-up with `tierq shard " +
 			"watch QUEUE/PARTITION`; see RB-1 of the runbook.",
 	},
 	quorumUnknown: {
@@ -496,24 +496,25 @@ var problems = [problemCount]description{
 	},
 	nextLossStops: {
 		check: "next-loss", result: Warn,
-		one:  "partition {it} would stand still if one more host stopped",
-		many: "{n} partitions would stand still if one more host stopped",
-		remedy: "Stop or restart no host now. Bring back the hosts that `tierq status` shows as not alive, and " +
-			"let their replicas catch up; see RB-1 of the runbook.",
+		one:  "partition {it} would be unavailable if one more host stopped",
+		many: "{n} partitions would be unavailable if one more host stopped",
+		remedy: "Do not stop or restart any host now. Bring back the hosts that `tierq status` shows as not alive, " +
+			"and let their replicas catch up; see RB-1 of the runbook.",
 	},
 	nextLossReadOnly: {
 		check: "next-loss", result: Warn, level: Note,
 		one:  "partition {it} would refuse publishes if a full host stopped",
 		many: "{n} partitions would refuse publishes if a full host stopped",
-		remedy: "A strict queue takes publishes only while two full replicas run, so it needs three to outlast a " +
-			"loss. `tierq queue describe QUEUE` shows its replicas; RB-20 of the runbook adds a third.",
+		remedy: "A strict queue accepts publishes only while two full replicas are running, so it needs three to " +
+			"survive the loss of one. `tierq queue describe QUEUE` shows its replicas; RB-20 of the runbook adds a " +
+			"third.",
 	},
 	growthStalled: {
 		check: "growth", result: Warn,
-		one:  "the growth of queue {it} stands still",
-		many: "the growth of {n} queues stands still",
-		remedy: "Mend what `tierq queue describe QUEUE` says the growth waits for, or take it back with `tierq " +
-			"queue grow QUEUE --cancel`. See RB-16 of the runbook.",
+		one:  "adding partitions to queue {it} is stuck",
+		many: "adding partitions to {n} queues is stuck",
+		remedy: "Fix what `tierq queue describe QUEUE` says the new partitions wait for, or cancel with `tierq queue " +
+			"grow QUEUE --cancel`. See RB-16 of the runbook.",
 	},
 	tenantFull: {
 		check: "tenant-bytes", result: Warn, level: Urgent,
@@ -533,7 +534,7 @@ var problems = [problemCount]description{
 		check: "unused-group", result: Warn,
 		one:  "group {it} keeps every message, and nobody consumes it",
 		many: "{n} groups keep every message, and nobody consumes them",
-		remedy: "Such a group fills its queue, although the other groups are served. Start its consumers, or, if " +
+		remedy: "The group's backlog fills the queue, even if the other groups keep up. Start its consumers, or, if " +
 			"nobody needs its messages, run `tierq group delete QUEUE GROUP`; see RB-13 of the runbook.",
 	},
 	groupUnread: {
@@ -555,7 +556,7 @@ var problems = [problemCount]description{
 		one:  "a schedule of {it} does not fire",
 		many: "schedules of {n} partitions do not fire",
 		remedy: "The finding says why, and `tierq schedule list QUEUE` shows all schedules. Once the cause is gone, " +
-			"a schedule fires what it has missed, by its policy.",
+			"the schedule's policy decides which missed runs fire.",
 	},
 	messagesUnmatched: {
 		check: "unmatched", result: Warn,
@@ -567,31 +568,31 @@ var problems = [problemCount]description{
 	},
 	deadLetterLoop: {
 		check: "dead-letter-loop", result: Warn,
-		one:  "the dead letters of queue {it} go round in a loop",
-		many: "the dead letters of {n} queues go round in a loop",
+		one:  "the dead letters of queue {it} circulate in a loop",
+		many: "the dead letters of {n} queues circulate in a loop",
 		remedy: "Let one group of the loop name another dead-letter queue, or none. After `tierq group configure " +
 			"QUEUE GROUP --dead-letter-queue=` the dead letters of that group stay with it.",
 	},
 	lettersParked: {
 		check: "dead-letters", result: Warn,
-		one:  "the dead letters of group {it} cannot move on",
-		many: "the dead letters of {n} groups cannot move on",
-		remedy: "Nothing is lost, and the letters move on once their dead-letter queue takes them; the finding says " +
-			"why it does not. `tierq dead list QUEUE --group GROUP` shows them; see RB-14 of the runbook.",
+		one:  "the dead letters of group {it} cannot move to their dead-letter queue",
+		many: "the dead letters of {n} groups cannot move to their dead-letter queue",
+		remedy: "Nothing is lost, and the dead letters move once their dead-letter queue accepts them; the finding " +
+			"says why it does not. `tierq dead list QUEUE --group GROUP` shows them; see RB-14 of the runbook.",
 	},
 	lookAheadFull: {
 		check: "look-ahead", result: Warn,
-		one:  "stuck messages hold up all of group {it}",
-		many: "stuck messages hold up {n} whole groups",
+		one:  "stuck messages block all of group {it}",
+		many: "stuck messages block {n} whole groups",
 		remedy: "Messages that wait for a time or for their key fill the group's look-ahead, so no later message is " +
-			"handed out. `tierq group explain QUEUE GROUP` names the first of them.",
+			"delivered. `tierq group explain QUEUE GROUP` names the first of them.",
 	},
 	comparisonOverdue: {
 		check: "checkpoints", result: Warn, perReplica: true,
 		one:  "a replica of {it} is overdue for a comparison",
 		many: "{n} replicas are overdue for a comparison",
-		remedy: "No fault is known; only the proof is missing. Run `tierq shard check QUEUE/PARTITION`, which " +
-			"compares now or says why it cannot; see RB-2 of the runbook.",
+		remedy: "No fault is known, but the replica has not been verified recently. Run `tierq shard check " +
+			"QUEUE/PARTITION`, which compares now or says why it cannot; see RB-2 of the runbook.",
 	},
 	digestsUnproven: {
 		check: "digests", result: Warn,

@@ -38,7 +38,7 @@ func TestJudgesByWhatRaftReaches(t *testing.T) {
 		"the leader sleeps alone": {silent: []uint64{2, 3}, want: []string{
 			`bring back a majority of its hosts \(silent: hosts 2, 3\)`, "host 1 stops"}},
 		"the leader serves nothing": {state: stateElecting, want: []string{"although a majority.*tierq events"}},
-		"no quorum has answered":    {stale: true, want: []string{"leader . warn .* may be old"}},
+		"no quorum has answered":    {stale: true, want: []string{"leader . warn .* may be out of date"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st := &tierqv1.FleetStatusResponse{CatalogLeaderHost: 1}
@@ -84,7 +84,7 @@ func TestCatalogAdviceFitsTheHosts(t *testing.T) {
 
 func TestEveryMoveMakesASentence(t *testing.T) {
 	for want, m := range map[string]*tierqv1.ReplicaMove{
-		"the replica on host 2 is to be rebuilt, and is made anew there: removes its data": {
+		"the replica on host 2 is to be rebuilt, and is rebuilt there: removes its data": {
 			FromHost: 2, ToHost: 2, Step: "wipe", Why: "rebuild"},
 		"the replica on host 2 is to move and cannot be replaced now: no host": {
 			FromHost: 2, Step: "blocked", Why: "balance", Reason: "no host"},

@@ -57,7 +57,7 @@ var bringBack = [problemCount]bool{
 // causeRemedy returns the remedy of a finding that follows from hosts that run, and else "". Nobody must be told to
 // start such a host.
 func (e *Examination) causeRemedy(p problem, c cause) string {
-	const first = "The hosts run. Stop no healthy host now, because it may have the only copy, and first mend "
+	const first = "The hosts run. Do not stop a healthy host now, because it may have the only copy, and first fix "
 	gone := func(host uint64) bool { return !e.stalled[host] && e.silence(host).hosts&c.hosts != 0 }
 	switch {
 	case !bringBack[p] || slices.ContainsFunc(e.silent, gone):

@@ -15,7 +15,7 @@ func (e *Examination) repairs(l *tierqv1.ListHostsResponse) {
 			text = "it is " + e.idleWord(r.Host) + ", and has no replica left" + retiredNote(l.Hosts, r.Host)
 		}
 		if r.Reason != "" {
-			p, text = repairBlocked, text+"; some cannot be made anew: "+r.Reason
+			p, text = repairBlocked, text+"; some cannot be rebuilt: "+r.Reason
 		}
 		if f := e.find(p, ofHost(r.Host).because(e.silence(r.Host))); f != nil {
 			f.Detail = text

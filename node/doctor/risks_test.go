@@ -81,7 +81,7 @@ func TestLossesGiveTheGravestExamples(t *testing.T) {
 	require.Len(t, first.Examples, 10)
 	require.EqualExportedValues(t, &tierqv1.Finding{
 		Subject: "acme/alone", Tenant: "acme", Queue: "alone", Host: 1,
-		Detail: "if host 1 stops now, queue alone stands still because that host has its only replica",
+		Detail: "if host 1 stops now, queue alone is unavailable because that host has its only replica",
 	}, first.Examples[0])
 	require.Equal(t, "q0", first.Examples[1].Subject)
 	require.Equal(t, e.Findings()[0].Detail, first.Examples[1].Detail, "the text of the row")

@@ -68,7 +68,7 @@ func (e *Examination) Mute(host uint64, why string) {
 	e.surveyed = append(e.surveyed, entry{level: Warn, group: &tierqv1.FindingGroup{
 		Check: "reports", Result: Warn, Count: 1, Examples: []*tierqv1.Finding{f.message()},
 		Title:  fmt.Sprintf("Host %d runs, but gives no report", host),
-		Remedy: "Figures that only this host has are not known. The reason is: " + validText(why) + ".",
+		Remedy: "Metrics that only this host has are missing. The reason is: " + validText(why) + ".",
 	}})
 }
 

@@ -30,14 +30,14 @@ func (e *Examination) use(s subject, q *tierqv1.Queue, g *tierqv1.Group, worked 
 		e.pass(groupUnused)
 	case worked && (g.Name == defaultGroup || age >= unusedAfter):
 		if f := e.find(groupUnused, s); f != nil {
-			f.say("nobody has ever settled a message of it, and its backlog of %d grows with every publish: "+
+			f.say("no consumer has ever settled one of its messages, and its backlog of %d grows with every publish: "+
 				"start its consumers, or, if nobody needs it, run %s",
 				g.Unfinished, advice.Command("tierq group delete %s %s", q.Name, g.Name))
 		}
 	case g.Unfinished >= unreadBacklog && age >= unusedAfter:
 		if f := e.find(groupUnread, s); f != nil {
-			f.say("nobody has ever settled a message of its queue, and %d have waited for up to %v: "+
-				"start its consumers", g.Unfinished, age.Round(time.Minute))
+			f.say("no consumer has ever settled a message of its queue, and %d have waited for up to %v: start its "+
+				"consumers", g.Unfinished, age.Round(time.Minute))
 		}
 	default:
 		e.pass(groupUnused)

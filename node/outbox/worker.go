@@ -124,7 +124,7 @@ func (w *worker) park(p *Parked) {
 	defer w.b.mu.Unlock()
 	switch {
 	case p == nil && w.parked != nil:
-		w.log.Info("dead letters go on", event.Is("dead-letters-go-on"))
+		w.log.Info("dead letters move to their dead-letter queue again", event.Is("dead-letters-go-on"))
 	case p != nil && w.parked == nil:
 		p.Since = w.b.o.Now()
 		if w.b.o.OnParked != nil {
@@ -320,12 +320,13 @@ func (s *step) choose(list []queue.DeadLetter, from Origin) {
 		}
 		target, err := s.w.b.o.Targets.Route(ctx, s.group.Config.DeadLetterQueue, d)
 		if err == nil && len(m.Body) > target.MaxBodyBytes {
-			err = code.New(code.TooLarge, "dead letter %d has %d bytes, dead-letter queue %s takes %d: raise its max body bytes, or redrive or purge the letter",
+			err = code.New(code.TooLarge, "dead letter %d has %d bytes, dead-letter queue %s takes %d: raise its max "+
+				"body bytes, or redrive or purge the dead letter",
 				uint64(d.Address), len(m.Body), s.group.Config.DeadLetterQueue, target.MaxBodyBytes)
 		}
 		if err == nil && target.OlderHost != 0 && headerBytes(m.Headers) > queue.MaxHeaderBytes {
-			err = code.New(code.LimitReached, "dead letter %d has more headers than host %d takes: "+
-				"finish the upgrade of the fleet, or redrive or purge the letter", uint64(d.Address), target.OlderHost)
+			err = code.New(code.LimitReached, "dead letter %d has more headers than host %d takes: finish the "+
+				"upgrade of the fleet, or redrive or purge the dead letter", uint64(d.Address), target.OlderHost)
 		}
 		if err != nil {
 			s.waits(d, 0, err)

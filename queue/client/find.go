@@ -35,5 +35,5 @@ func (c *Client) ActOnMessages(ctx context.Context,
 	}
 	h := how{mutates: !req.GetDryRun(), idempotent: true, wait: searchWait}
 	res, err := call(ctx, c, h, stub, req)
-	return res, orOlderHost(err, "acts on messages")
+	return res, orOlderHost(err, "bulk actions on messages")
 }

@@ -100,7 +100,7 @@ func (m *Message) check() *code.Error {
 	case m.Priority > MaxPriority:
 		return code.New(code.InvalidArgument, "Priority is %d: use 0 to %d", m.Priority, MaxPriority)
 	case m.TTL < 0:
-		return code.New(code.InvalidArgument, "a time to live below zero: use 0 for none")
+		return code.New(code.InvalidArgument, "a time to live (TTL) below zero: use 0 for none")
 	case m.Delay != 0 && !m.Due.IsZero():
 		return code.New(code.InvalidArgument, "Delay and Due exclude each other: set one")
 	case m.Due.Year() > 9999:
@@ -118,7 +118,7 @@ func (m *Message) check() *code.Error {
 func checkText(what string, texts ...string) *code.Error {
 	for _, s := range texts {
 		if !utf8.ValidString(s) {
-			return code.New(code.InvalidArgument, "%q is no UTF-8: %s must be", s, what)
+			return code.New(code.InvalidArgument, "%q is not UTF-8: %s must be", s, what)
 		}
 	}
 	return nil

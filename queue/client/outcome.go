@@ -166,7 +166,7 @@ func (l *consumer) settled(kind string, js []*job, rs []Settled) {
 		}
 	}
 	if failed > 0 && (l.o.OnSettled == nil || l.c.hasLogger()) {
-		l.warn("a settle failed, so its messages may come again", js[first],
+		l.warn("a settle failed, so its messages may be redelivered", js[first],
 			zap.String("settle", kind), zap.Int("messages", failed), zap.String("error", rs[first].Err.Error()))
 	}
 	if l.o.OnSettled != nil {

@@ -365,7 +365,8 @@ func (l *placer) streamsOf(to []share) ([]*stream, *code.Error) {
 // chooseLocked splits a publish that has no sole partition.
 func (l *placer) chooseLocked(p *publish, msgs []Message, n uint32) ([]share, *code.Error) {
 	if p.opts.ExpectedLastAddress != nil {
-		return nil, code.New(code.InvalidArgument, "the expected last address is of one partition, queue %q has %d: name it in PublishOptions.Partition", l.queue, n)
+		return nil, code.New(code.InvalidArgument, "the expected last address applies to one partition, and queue %q "+
+			"has %d: name it in PublishOptions.Partition", l.queue, n)
 	}
 	var out []share
 	index := map[uint32]int{}

@@ -15,7 +15,7 @@ const redriveIDs = 1e12
 // callRedrives is call, and explains the refusal of a host that is older than the service.
 func callRedrives[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res], req *Req) (*Res, error) {
 	res, err := call(ctx, c, h, f, req)
-	return res, orOlderHost(err, "redrives in the fleet, and finds no letters in a dead-letter queue")
+	return res, orOlderHost(err, "redrives in the fleet, and finds no dead letters in a dead-letter queue")
 }
 
 // StartRedrive makes the fleet give a group its present dead letters again, also those in its dead-letter queue. The

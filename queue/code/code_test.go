@@ -199,28 +199,33 @@ func errorsPage() string {
 
 Generated from the registry in ` + "`queue/code`" + ` by ` + "`make docs`" + `; do not edit.
 
-Every refusal and failure carries one of these numbers, in every listener and client. Beside it stands the **effect** of the
-call: *none* (nothing was stored or changed, now or later), *maybe* (the outcome is unknown: repeat with the same
-idempotency key), or *done* (it took effect; the code is a warning).
+A call that is refused or fails returns one of these codes, in the gRPC API, the HTTP API and the Go client. The error
+also states the call's **effect**:
 
-| class | what a client does |
+- *none*: nothing was stored or changed, and nothing will be.
+- *maybe*: the outcome is unknown. Retry with the same idempotency key.
+- *done*: the call took effect, and the code is a warning.
+
+Each code has a class, which tells a client what to do.
+
+| class | what a client should do |
 |---|---|
-| ok | goes on |
-| fatal | stops: the client or its configuration must be fixed or upgraded |
-| ask-again | asks again who serves, or registers again, then repeats |
-| retry | repeats after a pause, with the same idempotency key |
-| permanent | does not repeat: this request can never succeed as it is |
-| nothing-to-do | nothing: there is nothing left to do |
-| operator | calls a person |
-| warning | goes on; it stands beside an OK |
+| ok | Continue. |
+| fatal | Stop. The client or its configuration must be fixed or upgraded. |
+| ask-again | Look up the leader or home again, or register the producer again. Then retry. |
+| retry | Retry after a backoff, with the same idempotency key. |
+| permanent | Do not retry. The request cannot succeed unchanged. |
+| nothing-to-do | Continue. The message is already finished, or the request no longer applies. |
+| operator | Alert an operator. |
+| warning | Continue. The call succeeded. |
 
 In Go, ask-again is ClassRenegotiate, retry is ClassTransient, and nothing-to-do is ClassNoop.
 
-Numbers only grow: none is renumbered, reused, or given another meaning. A number that a client does not know reads
-` + "`UNKNOWN(0x....)`" + ` and counts as permanent: a newer host has answered.
+A code is never renumbered, reused, or given another meaning. A newer host may return a code that a client does not
+know. The client shows that code as ` + "`UNKNOWN(0x....)`" + `, and treats it as permanent.
 
 The tables give the gRPC and HTTP status of a call that fails with the effect *none*. With the effect *maybe*, every
-code but INTERNAL has DEADLINE_EXCEEDED and 504. See
+code except INTERNAL is returned as DEADLINE_EXCEEDED and 504. See
 [what a proxy may repeat](../use/http-api.md#proxies-and-balancers).
 `)
 	for _, s := range segments {

@@ -136,7 +136,7 @@ func (g *group) mayTrack(a *acting) error {
 		return nil
 	}
 	return &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 1000, Text: fmt.Sprintf(
-		"%d messages of group %q wait for consumers: retry more when they have taken some", waiting, g.info.Name)}
+		"%d messages of group %q wait for consumers: retry more when they have received some", waiting, g.info.Name)}
 }
 
 // act decides the open items whose messages are free, and says whether any is left.

@@ -336,12 +336,13 @@ func (g *group) beginDead(ctx context.Context, addresses []queue.Address, n int,
 	}
 	if waiting := len(g.led.tracked) - g.led.leased; redrive && waiting+n > redriveAhead {
 		return nil, nil, &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 1000,
-			Text: fmt.Sprintf("%d messages of group %q wait for consumers, redriven ones among them: redrive more when they have taken some", waiting, g.info.Name)}
+			Text: fmt.Sprintf("%d messages of group %q wait for consumers, redriven ones among them: redrive more "+
+				"when they have received some", waiting, g.info.Name)}
 	}
 	if redrive && g.led.pressure() == exhausted {
 		return nil, nil, &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 1000,
-			Text: "too many messages wait for consumers on this host: redrive more when they have taken some, " +
-				"or raise the quota with " + g.k.o.Account().raise()}
+			Text: "too many messages wait for consumers on this host: redrive more when they have received some, or " +
+				"raise the quota with " + g.k.o.Account().raise()}
 	}
 	found, err := g.findDead(addresses, n)
 	if err != nil {

@@ -178,7 +178,8 @@ func (g *group) startClaimed(ctx context.Context, led *Ledger, ds []Delivery) er
 			return ended(ctx)
 		}
 		return &code.Error{Code: code.Unavailable, Effect: code.EffectMaybe,
-			Text: "the home of group " + g.info.Name + " may not hand out any more: what was claimed is ready for everybody"}
+			Text: "the home of group " + g.info.Name + " may not deliver any more: the claimed messages are ready " +
+				"for any consumer"}
 	}
 	r := Receipt{Shard: g.k.o.Shard, Recovery: g.recovery, Group: g.id}
 	for i := range ds {

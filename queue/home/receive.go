@@ -264,7 +264,7 @@ func (g *group) inconclusive(w *waiter) error {
 		return nil
 	}
 	return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 200,
-		Text: "the home of group " + g.info.Name + " cannot hand out its messages yet: repeat after a pause"}
+		Text: "the home of group " + g.info.Name + " cannot deliver its messages yet: repeat after a pause"}
 }
 
 // gateReason says why the home may not hand out, if that is a failure.

@@ -100,7 +100,7 @@ func adviseOnStalledGrowth(a *advising) {
 	a.do("tierq queue create $T/dead; tierq group configure $Q workers --dead-letter-queue $T/dead",
 		"tierq queue delete $T/dead")
 	a.reject(a.own(), "orders", "workers", 1)
-	require.Contains(a.t, a.looks(a.console("cannot move on"), "lettersParked: dead list"), "bad")
+	require.Contains(a.t, a.looks(a.console("cannot move to their"), "lettersParked: dead list"), "bad")
 	grow := func() string { return a.fails("tierq queue grow $Q --partitions 2 --timeout 2s") }
 	require.Contains(a.t, a.looks(grow(), "awaitGrowth: queue describe"), "WAITS_FOR")
 	_, err := a.own().GrowQueue(a.ctx(), "orders", 3)
@@ -113,7 +113,7 @@ func adviseOnStalledGrowth(a *advising) {
 		}
 		return err
 	})
-	remedy := a.console("growth .* stands still")
+	remedy := a.console("dding partitions .* is stuck")
 	a.looks(remedy, "growthStalled: queue describe")
 	require.Equal(a.t, a.advice(remedy, "growthStalled: queue grow"),
 		a.advice(a.until("tierq doctor", "growth +warn"), "GrowthText: queue grow"))

@@ -167,7 +167,7 @@ func adviseOnAComingReplica(a *advising) {
 	raft.cut.Store(true)
 	a.do("tierq host drain 2 --no-wait")
 	move := "tierq group move $Q workers 4 --addr " + a.f.Host(1).API
-	require.Contains(a.t, a.looks(a.until(move, "comes or leaves"), "ReplicaOn: host list"), "orders")
+	require.Contains(a.t, a.looks(a.until(move, "is being added or removed"), "ReplicaOn: host list"), "orders")
 	raft.mend()
 	a.until(move, "")
 }

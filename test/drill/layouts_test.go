@@ -158,7 +158,7 @@ func adviseOnLayoutsAndRepairs(a *advising) {
 	f.Witness().Gone = true
 
 	f.Host(4).Kill()
-	a.mends(a.console("will make the replicas"), "repairDue: host pause-repair")
+	a.mends(a.console("will rebuild the replicas"), "repairDue: host pause-repair")
 	a.mends(a.console("is paused"), "repairPaused: host pause-repair")
 	a.until("tierq host list", `(?m)^4 .* done\b`)
 	f.Host(4).Restart()

@@ -106,7 +106,7 @@ func TestFaultOutputResumes(t *testing.T) {
 	h, _ := serveWithOutput(t, w, "serve")
 	requireService(t, h)
 	require.NoError(t, r.SetReadDeadline(time.Now().Add(rig.ReadyWithin)))
-	for lines := bufio.NewScanner(r); !strings.Contains(lines.Text(), "outcome of CreateQueue"); {
+	for lines := bufio.NewScanner(r); !strings.Contains(lines.Text(), "CreateQueue ended"); {
 		require.True(t, lines.Scan(), "the record of the create is missing: %v", lines.Err())
 	}
 }

@@ -86,7 +86,7 @@ func sourceDirs(t *testing.T) (dirs []string) {
 	return dirs
 }
 
-// sourceMetrics takes every string in the code that begins with "tierq_" for the name of a metric.
+// sourceMetrics takes every one-word string in the code that begins with "tierq_" for the name of a metric.
 func sourceMetrics(t *testing.T) map[string]metric {
 	metrics := map[string]metric{}
 	for _, dir := range sourceDirs(t) {
@@ -95,7 +95,7 @@ func sourceMetrics(t *testing.T) map[string]metric {
 		}
 		for _, file := range parseDir(t, token.NewFileSet(), dir) {
 			ast.PreorderStack(file, nil, func(n ast.Node, parents []ast.Node) bool {
-				if strings.HasPrefix(literalStart(n, len("tierq_")), "tierq_") {
+				if strings.HasPrefix(literalStart(n, len("tierq_")), "tierq_") && !strings.Contains(literal(n), " ") {
 					name := literal(n)
 					require.NotContains(t, metrics, name, "the name stands twice in the code")
 					metrics[name] = definition(t, name, parents)

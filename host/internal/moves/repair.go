@@ -110,10 +110,10 @@ var repairEvents = map[string]struct {
 	words string
 }{
 	RepairScheduled: {
-		event.Is("repair-scheduled"), "a host is silent, and its replicas will be made anew unless it returns",
+		event.Is("repair-scheduled"), "a host is silent, and its replicas will be rebuilt unless it returns",
 	},
-	RepairUnderWay: {event.Is("repair-begun"), "the replicas of a silent host are being made anew"},
-	RepairBlocked:  {event.Is("repair-blocked"), "the replicas of a silent host cannot be made anew"},
+	RepairUnderWay: {event.Is("repair-begun"), "the replicas of a silent host are being rebuilt"},
+	RepairBlocked:  {event.Is("repair-blocked"), "the replicas of a silent host cannot be rebuilt"},
 	RepairDone:     {event.Is("repair-done"), "a silent host has no replica left"},
 	"":             {event.Is("repair-ended"), "a host is no longer repaired"},
 }

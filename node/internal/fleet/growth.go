@@ -272,7 +272,7 @@ func (gs *Growths) tell(g catalog.Growth, err error) {
 	if time.Since(w.told) >= growReminder {
 		w.told = time.Now()
 		gs.stalls.Inc()
-		gs.log.Warn("a queue is growing and does not get on: see RB-16 of the runbook",
+		gs.log.Warn("adding partitions to a queue is stuck: see RB-16 of the runbook",
 			zap.Uint64("queue", g.QueueID), zap.Error(err))
 	}
 	gs.waits[g.ID()] = w

@@ -41,7 +41,7 @@ func heldIn(v *catalog.View, q catalog.Queue) error {
 	if !v.Held(q.Key()) {
 		return nil
 	}
-	return code.New(code.Backpressure, "a backup is running: the letters go on when it has saved their queue")
+	return code.New(code.Backpressure, "a backup is running: the dead letters move when it has saved their queue")
 }
 
 // MayLeave returns nil if letters may be removed from a queue, because no backup can miss their copies. The copies must

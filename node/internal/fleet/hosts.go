@@ -63,12 +63,13 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 // AcceptClock implements api.Hosts.
 func (hs *Hosts) AcceptClock(_ context.Context, hostID uint64, dryRun bool) (api.ClockState, error) {
 	if hostID != hs.id {
-		return api.ClockState{}, hs.askItself(hostID, "host %d is a witness: nothing goes by its clock")
+		return api.ClockState{}, hs.askItself(hostID, "host %d is a witness: its clock is not used")
 	}
 	clock := hs.raft.Clock()
 	r := clock.Reading()
 	if !dryRun {
-		hs.log.Warn("the clock is taken up as it is, as an operator said", event.Is("clock-accepted"), zap.Duration("offset", r.Offset), zap.Int("asked", r.Asked), zap.Bool("refused", r.Refused))
+		hs.log.Warn("an operator has accepted this host's clock",
+			event.Is("clock-accepted"), zap.Duration("offset", r.Offset), zap.Int("asked", r.Asked), zap.Bool("refused", r.Refused))
 		clock.Accept()
 	}
 	return api.ClockState{Wall: r.Wall, GoesBy: r.GoesBy, Offset: r.Offset, Asked: r.Asked, Refused: r.Refused}, nil
@@ -115,7 +116,7 @@ func moveUnderWay(v *catalog.View, m catalog.Move) api.ReplicaMove {
 		out.To = from.HostID
 	}
 	if m.Undo {
-		out.Step, out.Reason = "undo", "the new replica did not come, or is not wanted: it is taken back"
+		out.Step, out.Reason = "undo", "the new replica did not start, or is not needed: it is removed"
 	}
 	out.Tenant, out.Queue = TenantName(v, m.Shard), QueueName(v, m.Shard)
 	return out

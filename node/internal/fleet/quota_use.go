@@ -67,7 +67,7 @@ var (
 		"The tenant's use of a quota. Every full host shows the whole fleet's queues, partitions and bytes, "+
 			"and its own groups, leases and streams.", []string{"tenant", "quota"}, nil)
 	descTenantLimit = prometheus.NewDesc("tierq_tenant_quota_limit",
-		"The tenant's quota in force; absent if there is no bound.", []string{"tenant", "quota"}, nil)
+		"The tenant's effective quota; absent if there is no limit.", []string{"tenant", "quota"}, nil)
 	descHostUsed = prometheus.NewDesc("tierq_host_bound_used",
 		"Groups, leases and streams of all tenants on this host.", []string{"bound"}, nil)
 	descHostLimit = prometheus.NewDesc("tierq_host_bound_limit",

@@ -114,8 +114,8 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 	}
 	for _, r := range m.FullReplicas(shard) {
 		if r.Host == host && !m.Settled(shard, r.Replica) {
-			return 0, code.New(code.InvalidArgument, "the replica of host %d comes or leaves: "+
-				"`tierq host list --moves` shows its move", host)
+			return 0, code.New(code.InvalidArgument, "the replica of host %d is being added or removed: `tierq host "+
+				"list --moves` shows its move", host)
 		}
 		if r.Host == host {
 			return r.Replica, nil

@@ -14,7 +14,7 @@ func newDescs(peer bool) descs {
 			"Request memory that all tenants hold in the pool: large, publishes, calls or answers.",
 			[]string{"pool"}, prometheus.Labels{"listener": listener}),
 		fullest: prometheus.NewDesc("tierq_request_tenant_bytes",
-			"The most request memory that any one tenant holds in the pool.",
+			"Request memory that the tenant with the highest use holds in the pool.",
 			[]string{"pool"}, prometheus.Labels{"listener": listener}),
 		share: prometheus.NewDesc("tierq_request_share_bytes",
 			"Request memory that one tenant may hold: a quarter of the pool.",

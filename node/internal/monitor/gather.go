@@ -41,7 +41,7 @@ func newReport(r *surveyv1.Report, at time.Time) report {
 }
 
 // stalledHost is why a stalled host is not asked. Its replicas still claim to lead, and its report may hang.
-const stalledHost = "the host is stalled, so its figures are old"
+const stalledHost = "the host is stalled, so its metrics are out of date"
 
 func (h *Host) stalled(id uint64) bool { return h.Raft.Condition(id).State == host.Stalled }
 

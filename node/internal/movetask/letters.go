@@ -145,8 +145,8 @@ func (m movedLetters) page(ctx context.Context, from place, most int, bodies boo
 		return nil, 0, err
 	}
 	if out.GetCount() == nil {
-		return nil, 0, code.New(code.LimitReached, "a host of queue %s is too old to find moved letters: "+
-			"finish the upgrade of the fleet", m.DeadLetterQueue)
+		return nil, 0, code.New(code.LimitReached, "a host of queue %s is too old to find moved dead letters: finish "+
+			"the upgrade of the fleet", m.DeadLetterQueue)
 	}
 	var letters []letter
 	size := 0

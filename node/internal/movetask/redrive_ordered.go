@@ -140,8 +140,8 @@ func (r *redrive) endPass(ctx context.Context) error {
 			return err
 		}
 		if !parked || time.Since(o.returned) < parkedPatience {
-			return code.New(code.Backpressure, "%d letters are on their way to the dead-letter queue, or wait for one "+
-				"of their key that is: wait, or make room there", leftOut)
+			return code.New(code.Backpressure, "%d dead letters are moving to the dead-letter queue, or wait for an "+
+				"earlier one of their key to move: wait, or make room there", leftOut)
 		}
 	}
 	r.at.Part, r.at.Skipped, r.recount = r.parts(), r.at.Skipped+leftOut+o.tooLarge, r.faulted

@@ -34,7 +34,8 @@ func checkSelection(m *tierqv1.LetterSelection, q catalog.Queue) error {
 	case len(named) > 0 && (m.GetReasonPrefix() != "" || m.GetOlderThanMs() != 0):
 		return code.New(code.InvalidArgument, "letters.addresses: they exclude reason_prefix and older_than_ms")
 	case len(named) > 0 && m.Partition == nil && n > 1:
-		return code.New(code.InvalidArgument, "partition: addresses are of one partition, the queue has %d: name it", n)
+		return code.New(code.InvalidArgument, "partition: addresses belong to one partition, and the queue has %d: "+
+			"name it", n)
 	case int(m.GetPartition()) >= n:
 		return code.New(code.UnknownPartition, "partition: %d, the queue has %d, numbered from 0", m.GetPartition(), n)
 	case m.GetOlderThanMs() > maxOlderMs:

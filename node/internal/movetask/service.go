@@ -89,7 +89,7 @@ func (s service) measure(ctx context.Context, sel selection) (ends, movedEnds []
 	if err != nil {
 		e := *refusal.Of(err)
 		e.Effect, e.Text = code.EffectNone, "dead-letter queue "+sel.dead.Name+": "+refusal.Sentence(&e)+
-			"; with an empty dead_letter_queue only the letters in the group are redriven"
+			"; with an empty dead_letter_queue only the dead letters in the group are redriven"
 		return nil, nil, &e
 	}
 	return ends, t.Ends, nil

@@ -96,7 +96,7 @@ func (s service) PurgeMovedLetters(ctx context.Context, req *connect.Request[tie
 		return nil, err
 	}
 	if !s.Member.View().Reached(catalog.LevelRedrives) {
-		return nil, code.New(code.LimitReached, "a host has not reported a version that removes moved letters: "+
+		return nil, code.New(code.LimitReached, "a host has not reported a version that removes moved dead letters: "+
 			"start that host or finish the upgrade, and repeat the call")
 	}
 	out, limit := &tierqv1.PurgeMovedLettersResponse{}, min(cmp.Or(m.GetLimit(), maxPage), maxPage)

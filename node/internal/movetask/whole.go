@@ -39,8 +39,8 @@ func (o Options) withoutTimes(letters []queue.Message, to catalog.Queue) ([]queu
 	for i := range letters {
 		m := &letters[i]
 		if to.Options.Overflow == queue.OverflowDropOldest || m.VisibleAt > now || m.ExpiresAt > life {
-			return nil, code.New(code.LimitReached, "an older host would drop messages of queue %s, or lose the times "+
-				"of its letters: finish the upgrade of the fleet", to.Name)
+			return nil, code.New(code.LimitReached, "an older host would drop messages of queue %s, or lose the "+
+				"times of its dead letters: finish the upgrade of the fleet", to.Name)
 		}
 		m.VisibleAt, m.ExpiresAt = 0, 0
 	}

@@ -22,7 +22,7 @@ var homeActs = map[tierqv1.Act]home.Act{
 func (g Group) Act(ctx context.Context, turns SearchTurns, r api.Act) (*tierqv1.ActOnMessagesResponse, error) {
 	p := g.p
 	if !r.DryRun && r.Act != tierqv1.Act_ACT_RETRY {
-		if err := p.needLevel(ctx, queue.LevelLimits, "removals and burials"); err != nil {
+		if err := p.needLevel(ctx, queue.LevelLimits, "calls that remove or dead-letter messages"); err != nil {
 			return nil, err
 		}
 	}
@@ -170,7 +170,8 @@ func (t *actTask) onLiving(ctx context.Context,
 		}
 	}
 	if e := code.Of(err); e != nil && (changed > 0 || e.Code == code.StaleOwner) {
-		err = code.Maybe(code.QuorumLost, err, "the act was cut short, and some messages may have changed: repeat it")
+		err = code.Maybe(code.QuorumLost, err, "the bulk action was cut short, and some messages may have changed: "+
+			"repeat it")
 	}
 	return changed, held, err
 }

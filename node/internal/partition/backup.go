@@ -38,14 +38,16 @@ func (p *Partition) RestoreStatus(ctx context.Context) (api.RestoreStatus, error
 // ImportChunk commits one chunk of a backup, and returns the number of the next.
 func (p *Partition) ImportChunk(ctx context.Context, partition uint32, c queue.Import) (uint64, error) {
 	if low := p.raft.LowSpace(); low != 0 {
-		return 0, &code.Error{Code: code.StorageHighWatermark, Effect: code.EffectNone, Text: fmt.Sprintf("the disk of host %d is nearly full: add space, and repeat the restore, which goes on", low)}
+		return 0, &code.Error{Code: code.StorageHighWatermark, Effect: code.EffectNone, Text: fmt.Sprintf("the disk "+
+			"of host %d is nearly full: add space, and repeat the restore, which resumes", low)}
 	}
 	if err := p.mayImport(ctx, &c); err != nil {
 		return 0, err
 	}
 	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Import: &c})
 	if code.Is(err, code.MutationFenced) {
-		return 0, code.New(code.MutationFenced, "partition %d is at chunk %d of its restore: repeat the restore, which goes on there", partition, res.Version)
+		return 0, code.New(code.MutationFenced, "partition %d is at chunk %d of its restore: repeat the restore, "+
+			"which resumes there", partition, res.Version)
 	}
 	return res.Version, err
 }
@@ -61,7 +63,8 @@ func (p *Partition) Recover(ctx context.Context, partition uint32) (uint64, erro
 	case !importing && number > 0:
 		return number, p.forgetSavedOutboxes(ctx) // it came before
 	case !importing || !at.Loaded:
-		return 0, code.New(code.MutationFenced, "partition %d has not got all chunks: repeat the restore, which goes on", partition)
+		return 0, code.New(code.MutationFenced, "partition %d has not got all chunks: repeat the restore, which "+
+			"resumes", partition)
 	}
 	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Recover: &queue.Recovery{Expected: number}})
 	if err != nil {

@@ -68,9 +68,9 @@ func (b *balancer) takeResult(now time.Time) {
 			b.log.Info("leadership not handed over: this host leads on", to, zap.Duration("again_in", pause),
 				zap.Error(err))
 		case attempt.Evicts:
-			b.log.Info("this host is sick, and has handed the leadership over", event.Is("leader-evicted"), to)
+			b.log.Info("this host is degraded, and has transferred the leadership", event.Is("leader-evicted"), to)
 		default:
-			b.log.Info("leadership handed to the host whose turn it is", event.Is("leader-moved"), to)
+			b.log.Info("leadership was transferred to balance the hosts", event.Is("leader-moved"), to)
 		}
 	default:
 	}
@@ -130,7 +130,8 @@ func (b *balancer) releaseHomes(ctx context.Context, now time.Time, s assign.Sha
 	to := make(map[string]queue.ReplicaID, len(moves))
 	for _, m := range moves {
 		if to[m.Group.Name] = m.To; m.From == assign.Sick {
-			b.log.Info("this host is sick, and hands a group over", append(fieldsOf(m), event.Is("home-evicted"))...)
+			b.log.Info("this host is degraded, and moves a group to another home",
+				append(fieldsOf(m), event.Is("home-evicted"))...)
 		} else {
 			b.log.Info("a group returns to its former home", append(fieldsOf(m), event.Is("home-returned"))...)
 		}

@@ -71,7 +71,8 @@ func (x *explainer) message(a queue.Address) error {
 		x.say("unknown", "no message has this address yet: the last one is %d", uint64(x.meta.Last))
 		return nil
 	case a <= x.group.Start:
-		x.say("not-owned", "the group starts behind address %d: reset the group to an earlier start to get it", uint64(x.group.Start))
+		x.say("not-owned", "the group starts after address %d: reset the group to an earlier start to get "+
+			"it", uint64(x.group.Start))
 		return nil
 	}
 	if filtered, err := x.filtered(a); filtered || err != nil {
@@ -125,12 +126,13 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 		x.dead(&dead[0])
 	case seen.Leased:
 		x.out.Consumer, x.out.Deadline = seen.Held.Consumer, x.now+queue.Stamp(seen.Held.Left.Milliseconds())
-		x.say("leased", "%s has held it for %s, and may until %s: it is waiting for the ack", consumerName(seen.Held.Consumer), seen.Held.HeldFor.Round(time.Millisecond), at(x.out.Deadline))
+		x.say("leased", "%s has had it for %s, and the lease lasts until %s: it is waiting for the ack",
+			consumerName(seen.Held.Consumer), seen.Held.HeldFor.Round(time.Millisecond), at(x.out.Deadline))
 	case !seen.Serving && lease.Deadline != 0:
 		x.out.Consumer, x.out.Deadline = lease.Consumer, lease.Deadline
-		x.say("leased", "%s may hold it until %s", consumerName(lease.Consumer), at(lease.Deadline))
+		x.say("leased", "%s has leased it until %s", consumerName(lease.Consumer), at(lease.Deadline))
 	case m.ExpiresAt != 0 && m.ExpiresAt <= x.now:
-		x.say("expired", "its time to live ended at %s: it is not delivered any more", at(m.ExpiresAt))
+		x.say("expired", "its time to live (TTL) ended at %s: it is not delivered any more", at(m.ExpiresAt))
 	case m.VisibleAt > x.now:
 		x.out.NotBefore = m.VisibleAt
 		x.say("delayed", "it becomes due at %s: %s", at(m.VisibleAt), x.p.delayedAdvice(m.Address))
@@ -140,7 +142,7 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 			x.say("retrying", "it was released with a delay, and is due at %s", at(x.out.NotBefore))
 			break
 		}
-		x.say("retrying", "attempt %d failed, the next one is due at %s: %s ends the wait", retry.Attempts,
+		x.say("retrying", "attempt %d failed, and the next one is due at %s: %s ends the wait", retry.Attempts,
 			at(x.out.NotBefore), x.p.retryAdvice(x.group.Name, m.Address))
 	default:
 		return x.ready(m, seen)
@@ -154,17 +156,18 @@ func (x *explainer) dead(d *queue.DeadLetter) {
 	parked, redrive := x.grants.Parked(x.p.ParkedExport(x.group.ID)), x.p.redriveAdvice(x.group.Name, d.Address)
 	switch to := x.grants.Name(x.group.Config.DeadLetterQueue); {
 	case d.ExportState == queue.ExportExporting && parked != nil:
-		x.say("dead", "%sit is being published to dead-letter queue %s, which does not take it (%s): it is tried again", since, parked.Queue, parked.Text)
+		x.say("dead", "%sit is being published to dead-letter queue %s, which does not accept it (%s): it is tried "+
+			"again", since, parked.Queue, parked.Text)
 	case d.ExportState == queue.ExportExporting:
 		x.say("dead", "%sit is being published to the dead-letter queue: redrive it from there", since)
 	case d.ExportState == queue.ExportPending && parked != nil:
 		x.say("dead", "%sit waits for dead-letter queue %s behind dead letter %d (%s): a purge and %s still work",
 			since, parked.Queue, uint64(parked.Address), parked.Text, redrive)
 	case d.ExportState == queue.ExportPending && to != "":
-		x.say("dead", "%sit goes on to dead-letter queue %s next", since, to)
+		x.say("dead", "%sit moves to dead-letter queue %s next", since, to)
 	case to != "":
-		x.say("dead", "%sit stays here, as it died before the group named a dead-letter queue, or no queue can take "+
-			"it: redrive it with %s, or purge it", since, redrive)
+		x.say("dead", "%sit stays here, because the group had no dead-letter queue at that time, or no queue can "+
+			"accept it: redrive it with %s, or purge it", since, redrive)
 	default:
 		x.say("dead", "%sredrive it with %s, or purge it", since, redrive)
 	}
@@ -198,17 +201,18 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 		x.say("blocked", "message %d of the same key must be finished first: explain that one", uint64(head))
 	case x.obstacle():
 	case seen.Unresolved:
-		x.say("unresolved", "what became of its last delivery is being recorded: it goes on when a quorum has answered")
+		x.say("unresolved", "the outcome of its last delivery is being recorded: it continues when a quorum has "+
+			"answered")
 	case x.limited(throttle), x.outranked(m, seen, throttle):
 	case c.DeadAtReceive && !c.UnlimitedAttempts && x.out.Attempts >= c.MaxAttempts:
-		x.idle("ready", "its last attempt has failed, so the receive that would get it makes it a dead letter")
+		x.idle("ready", "its last attempt has failed, so it becomes a dead letter when a receive reaches it")
 	case seen.Noisy:
 		x.idle("ready", "its key is noisy, so messages of quiet keys go first")
 	case seen.Serving && !seen.Tracked && seen.Full, !seen.Tracked && x.account.LookAheadFull:
 		x.say("beyond-look-ahead", "too many messages before it are retrying or delayed, or too many keys are stuck: "+
 			"finish, purge, or dead-letter some of them")
 	default:
-		x.idle("ready", "it is the next to be handed out, or behind others that are ready")
+		x.idle("ready", "it is next in line, or behind other ready messages")
 	}
 	return nil
 }
@@ -234,7 +238,8 @@ func (x *explainer) obstacle() bool {
 	case x.group.Config.Paused:
 		x.say("paused-group", "the group is paused: %s ends it", x.p.resumeGroupAdvice(x.group.Name))
 	case s.Waiters > 0 && s.State != home.GateOpen && (s.Ready > 0 || s.State != home.GateLease): // with nothing to hand out no lease is taken
-		x.say("no-home-lease", "the home may not hand out now (%s): it needs a quorum of the shard, and a new home waits for the old one's lease", s.State)
+		x.say("no-home-lease", "the home may not deliver now (%s): it needs a quorum of the shard, and a new home "+
+			"waits for the old one's lease", s.State)
 	case s.Leased >= int(x.group.Config.MaxInFlight) && s.Leased > 0:
 		x.say("in-flight-limit", "%d messages are in flight, which is the group's limit: ack some, or raise it with %s",
 			s.Leased, x.p.inFlightAdvice(x.group.Name, s.Leased))
@@ -274,7 +279,7 @@ func (x *explainer) key(ctx context.Context, key []byte) error {
 	}
 	x.out.Key = key
 	if len(found) == 0 {
-		x.say("finished", "the group has no unfinished message of this key, as far as was looked")
+		x.say("finished", "the group has no unfinished message of this key among the messages that were searched")
 		return nil
 	}
 	x.out.Behind = len(found) - 1
@@ -295,25 +300,27 @@ func (x *explainer) whole() error {
 	}
 	switch parked := x.grants.Parked(x.p.ParkedExport(x.group.ID)); {
 	case c.Unfinished == 0 && parked != nil:
-		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does not take: %s", x.group.Exports, parked.Queue, parked.Text)
+		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does "+
+			"not accept: %s", x.group.Exports, parked.Queue, parked.Text)
 	case c.Unfinished == 0:
-		x.say("idle", "everything is finished: %d acked, %d dead, %d sent on to a dead-letter queue", c.Acked, c.Dead, c.Exported)
+		x.say("idle", "everything is finished: %d acked, %d dead, %d moved to a dead-letter queue",
+			c.Acked, c.Dead, c.Exported)
 	case a.Ready > 0 && a.Throttled == a.Ready:
 		return x.allThrottled()
 	case a.Ready > 0 && s.NoisyKeys > 0:
 		x.idle("ready", fmt.Sprintf("messages are ready, and quiet keys go before %d noisy ones", s.NoisyKeys))
 	case a.Ready > 0:
-		x.idle("ready", "messages are ready to be handed out")
+		x.idle("ready", "messages are ready for delivery")
 	case a.LookAheadFull:
 		return x.stalled()
 	case a.InFlight > 0:
-		x.say("leased", "%d messages are with consumers, none is ready", a.InFlight)
+		x.say("leased", "%d messages are with consumers, and none is ready", a.InFlight)
 	case a.Retrying > 0:
-		x.say("retrying", "%d messages wait for their next attempt, none is ready", a.Retrying)
+		x.say("retrying", "%d messages wait for their next attempt, and none is ready", a.Retrying)
 	case a.Delayed > 0:
-		x.say("delayed", "%d messages wait for the end of their delay, none is ready", a.Delayed)
+		x.say("delayed", "%d messages wait for the end of their delay, and none is ready", a.Delayed)
 	default:
-		x.say("blocked", "%d messages wait for earlier ones, none is ready", a.Blocked)
+		x.say("blocked", "%d messages wait for earlier ones, and none is ready", a.Blocked)
 	}
 	return nil
 }

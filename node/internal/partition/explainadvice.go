@@ -58,9 +58,10 @@ func (x *explainer) orMoved() string {
 	case x.group.Counters.Exported == 0:
 		return ""
 	case to == "":
-		return "; or it has died, and moved to the group's former dead-letter queue"
+		return "; or it was dead-lettered, and moved to the group's former dead-letter queue"
 	}
 	q, _ := x.p.named()
-	return fmt.Sprintf("; or it has died, and moved to the dead-letter queue %s: %s shows the letters there",
+	return fmt.Sprintf("; or it was dead-lettered, and moved to the dead-letter queue %s: %s shows the dead letters "+
+		"there",
 		x.grants.Name(to), advice.In(q.Tenant, "tierq dead list %s --group %s --moved", q.Name, x.group.Name))
 }

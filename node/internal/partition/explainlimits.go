@@ -19,15 +19,17 @@ func (x *explainer) limited(t home.Throttle) bool {
 	case home.LimitGroupHold:
 		x.say("held", "a release has put the group on hold in this partition until %s", until)
 	case home.LimitKeyHold:
-		x.say("held", "the key is on hold until %s, because of a release or a running bulk action", until)
+		x.say("held", "the key is on hold until %s, because of a release, or because one of its messages is being "+
+			"removed or dead-lettered", until)
 	case home.LimitKeyLeases:
-		x.say("key-limit", "the key has %d messages in flight, which is its limit: the next goes when a lease ends",
+		x.say("key-limit", "the key has %d messages in flight, which is its limit: the next is delivered when a "+
+			"lease ends",
 			limits.GetMaxInFlightPerKey())
 	case home.LimitKeyRate:
-		x.say("key-limit", "the key has used up its rate of %s: its next message may go at %s",
+		x.say("key-limit", "the key has used up its rate of %s: its next message may be delivered at %s",
 			limits.GetRatePerKey().Text(), until)
 	case home.LimitRate:
-		x.say("rate-limit", "the group has used up its rate of %s%s: the next message may go at %s",
+		x.say("rate-limit", "the group has used up its rate of %s%s: the next message may be delivered at %s",
 			limits.GetRate().Text(), x.share(), until)
 	default:
 		return false

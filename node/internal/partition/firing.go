@@ -90,7 +90,7 @@ func (p *Partition) fireOne(ctx context.Context, t *timer, now queue.Stamp) {
 	if t.refused() {
 		most = 1
 	} else if first := t.table.Next(int64(s.After)); first <= int64(now/1000) && !slices.Contains(times, first) {
-		p.log.Warn("a schedule has missed times that its policy leaves out", event.Is("schedule-missed"),
+		p.log.Warn("a schedule has missed runs, and its policy skips them", event.Is("schedule-missed"),
 			zap.String("schedule", s.Name), zap.Time("first", time.Unix(first, 0).UTC()))
 	}
 	if t.after = s.After; len(times) == 0 {

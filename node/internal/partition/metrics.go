@@ -55,7 +55,7 @@ func NewMetrics(
 			Name: "tierq_publish_duplicates_total",
 			Help: "Published messages that were not stored again, because their seq or dedup id was known.",
 		}),
-		delivered: prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_messages_delivered_total", Help: "Messages handed out by homes on this host, redeliveries included."}),
+		delivered: prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_messages_delivered_total", Help: "Messages delivered by homes on this host, redeliveries included."}),
 		settled: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "tierq_messages_settled_total",
 			Help: "Receipts that homes on this host have settled, by kind: ack, nack, release, reject, extend, or " +
@@ -81,27 +81,28 @@ func NewMetrics(
 				"messages.",
 		}),
 	}
-	m.exported = prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_outbox_exported_total", Help: "Dead letters that homes on this host have carried to their dead-letter queues."})
+	m.exported = prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_outbox_exported_total",
+		Help: "Dead letters that homes on this host have moved to their dead-letter queues."})
 	m.exportGivenUp = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "tierq_outbox_given_up_total",
-		Help: "Dead letters that homes on this host have given up moving to a dead-letter queue. The letters stay " +
-			"in their group.",
+		Help: "Dead letters that homes on this host have given up moving to a dead-letter queue. They stay in their " +
+			"group.",
 	})
 	m.holds = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_holds_total",
-		Help: "Releases at homes on this host that have held a key or a group, by hold: key or group.",
+		Help: "Releases at homes on this host that have put a key or a group on hold, by hold: key or group.",
 	}, []string{"hold"})
 	m.holds.WithLabelValues(api.HoldKey)
 	m.holds.WithLabelValues(api.HoldGroup)
 	m.evicted = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "tierq_key_buckets_evicted_total",
-		Help: "Keys whose spent rate or hold a home on this host has forgotten early, because a group had 131,072 " +
-			"such keys in one partition. Such a key may exceed its rate.",
+		Help: "Keys whose rate-limit state or hold was evicted early on this host, because a group had 131,072 such " +
+			"keys in one partition. Such a key may exceed its rate.",
 	})
 	m.firings = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_schedule_firings_total",
-		Help: "Times of schedules that this host has proposed as a leader, by result: stored, skipped (the last " +
-			"message was pending), or refused. A refused time is tried again each second.",
+		Help: "Scheduled runs that this host has proposed as a leader, by result: stored, skipped (the last message " +
+			"was pending), or refused. A refused run is retried each second.",
 	}, []string{"result"})
 	for _, result := range []string{firingStored, firingSkipped, firingRefused} {
 		m.firings.WithLabelValues(result)

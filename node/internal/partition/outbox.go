@@ -44,7 +44,7 @@ func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue
 
 // RemoveLetters purges single messages of a dead-letter queue, on any replica.
 func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address) (queue.Result, error) {
-	if err := p.needLevel(ctx, queue.LevelLimits, "removals of letters"); err != nil {
+	if err := p.needLevel(ctx, queue.LevelLimits, "removals of dead letters"); err != nil {
 		return queue.Result{}, err
 	}
 	return p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Remove: letters})

@@ -170,8 +170,8 @@ func (p *Partition) hint(pub *queue.Publish, delays []time.Duration) error {
 	}
 	for i := range pub.Messages {
 		if pub.Messages[i].Priority != 0 && meta.Options.Ordering == queue.OrderKey {
-			return code.New(code.InvalidArgument, "messages[%d].priority: a queue with key order takes none: leave it "+
-				"out, or use a queue without key order and a group with --max-in-flight-per-key 1", i)
+			return code.New(code.InvalidArgument, "messages[%d].priority: a queue with key order has no priorities: "+
+				"leave it out, or use a queue without key order and a group with --max-in-flight-per-key 1", i)
 		}
 		if n := len(pub.Messages[i].Body); n > int(meta.Options.MaxBodyBytes) {
 			return code.New(code.TooLarge, "messages[%d].body: %d bytes, this queue allows %d: send less, or raise the queue's max body bytes", i, n, meta.Options.MaxBodyBytes)

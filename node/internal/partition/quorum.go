@@ -122,7 +122,8 @@ func (p *Partition) mayCommit() error {
 		return nil
 	}
 	return &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
-		Text: "this host reaches no quorum of the partition" + p.silent() + ": nothing has changed, and what is leased stays so; repeat after a pause"}
+		Text: "this host reaches no quorum of the partition" + p.silent() + ": nothing has changed, and the leases " +
+			"are still valid; repeat after a pause"}
 }
 
 // readOnlyRetry is when a caller should repeat what was refused because there is no quorum in time.

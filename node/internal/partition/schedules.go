@@ -59,7 +59,7 @@ func (p *Partition) mayFire(spec *queue.ScheduleSpec) error {
 	case !ok:
 		return code.New(code.UnknownQueue, "")
 	case spec.Priority != 0 && options.Ordering == queue.OrderKey:
-		return code.New(code.InvalidArgument, "priority: a queue with key order takes none: leave it out")
+		return code.New(code.InvalidArgument, "priority: a queue with key order has no priorities: leave it out")
 	case len(spec.Body) > int(options.MaxBodyBytes):
 		return code.New(code.TooLarge, "body: %d bytes, this queue allows %d: send less, or raise the queue's max "+
 			"body bytes", len(spec.Body), options.MaxBodyBytes)

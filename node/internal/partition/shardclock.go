@@ -58,8 +58,8 @@ func (p *Partition) waitsAhead() bool {
 // needsSureTime refuses an act that counts from the present, if a corrected clock might put that present long ago.
 func (p *Partition) needsSureTime() error {
 	if p.raft.AwaitWall(); p.raft.Time().InDoubt() {
-		return code.New(code.ClockSkew, "the hosts have not agreed on the time: start the hosts that are down or "+
-			"mend the wrong clock, and repeat the call; see RB-17 of the runbook")
+		return code.New(code.ClockSkew, "the hosts have not agreed on the time: start the hosts that are down or fix "+
+			"the wrong clock, and repeat the call; see RB-17 of the runbook")
 	}
 	return nil
 }

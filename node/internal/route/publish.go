@@ -22,11 +22,11 @@ func Publish(ctx context.Context, h Handler[tierqv1.PublishRequest, tierqv1.Publ
 	n int, turn func() uint32, exceeds func(*tierqv1.OutMessage) bool) (*tierqv1.PublishResponse, error) {
 	switch {
 	case m.GetProducerId() != 0:
-		return nil, code.New(code.InvalidArgument, "partition: queue %q has %d, and a producer's seqs count "+
-			"per partition: choose the partition, then number", m.GetQueue(), n)
+		return nil, code.New(code.InvalidArgument, "partition: queue %q has %d, and a producer's seqs count per "+
+			"partition: name the partition, and number its messages separately", m.GetQueue(), n)
 	case m.ExpectedLastAddress != nil:
 		return nil, code.New(code.InvalidArgument,
-			"partition: expected_last_address is of one partition, queue %q has %d: name it", m.GetQueue(), n)
+			"partition: expected_last_address applies to one partition, and queue %q has %d: name it", m.GetQueue(), n)
 	}
 	parts := split(m, uint32(n), sync.OnceValue(turn))
 	if m.GetAtomic() && len(parts) > 1 {

@@ -117,8 +117,8 @@ func (r *Recorder) Begin(ctx context.Context, call, queue string, request map[st
 var effects = map[code.Effect]string{code.EffectNone: "none", code.EffectMaybe: "maybe", code.EffectDone: "done"}
 
 func notStored() error {
-	e := code.New(code.Unavailable, "the trail of admin acts cannot be written, and trail.required is set: repeat "+
-		"after a pause; an operator finds the cause in the event trail-stalled, and acts with auth.operator_token_file")
+	e := code.New(code.Unavailable, "the audit log cannot be written, and trail.required is set: repeat after a "+
+		"pause; the event trail-stalled has the cause, and the token of auth.operator_token_file still works")
 	e.RetryAfterMs = 500
 	return e
 }
@@ -150,13 +150,16 @@ func (r *Recorder) newRecord(ctx context.Context, kind, call, queue string) api.
 
 func clip(name string) string { return name[:min(len(name), maxNameBytes)] }
 
+// kindWords say in a log line or an event what a record of each kind means.
+var kindWords = map[string]string{api.TrailIntent: "started", api.TrailOutcome: "ended", api.TrailRefusal: "denied"}
+
 // write logs a record, and queues the record unless room records wait. It returns nil if there is no queue.
 func (r *Recorder) write(record api.TrailRecord, room int) *entry {
 	body, err := json.Marshal(record)
 	if err != nil {
 		panic("BUG: a record of the trail is no JSON: " + err.Error())
 	}
-	r.o.Logger.Info(record.Kind+" of "+record.Call, Event, zap.Reflect("record", logged(record)))
+	r.o.Logger.Info(record.Call+" "+kindWords[record.Kind], Event, zap.Reflect("record", logged(record)))
 	if r.writer == nil {
 		return nil
 	}

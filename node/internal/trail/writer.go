@@ -71,10 +71,12 @@ func newWriter(o Options) *writer {
 		tellOfLoss: rate.Sometimes{Interval: time.Minute},
 	}
 	w.lost = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "tierq_trail_lost_total", Help: "Records of the trail that are only in this host's log.",
+		Name: "tierq_trail_lost_total", Help: "Audit records that could not be stored in the audit log's queue, and " +
+			"are only in this host's log.",
 	})
 	o.Registerer.MustRegister(w.lost, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "tierq_trail_wait_seconds", Help: "How long this host's oldest record has waited for the trail's queue.",
+		Name: "tierq_trail_wait_seconds", Help: "How long this host's oldest audit record has waited to be stored in " +
+			"the audit log's queue.",
 	}, func() float64 {
 		if oldest := w.first(1); len(oldest) > 0 {
 			return time.Since(oldest[0].added).Seconds()
@@ -105,7 +107,7 @@ func (w *writer) add(m *tierqv1.OutMessage, room int) *entry {
 func (w *writer) lose(why string) {
 	w.lost.Inc()
 	w.tellOfLoss.Do(func() {
-		w.log.Warn("records of the trail are only in this log", event.Is("trail-stalled"), zap.String("error", why))
+		w.log.Warn("audit records are only in this host's log", event.Is("trail-stalled"), zap.String("error", why))
 	})
 }
 
@@ -164,14 +166,14 @@ func (w *writer) run(ctx context.Context, publish Publish) {
 		failed := w.send(ctx, publish, batch)
 		if failed == nil {
 			if told != 0 {
-				w.log.Info("the trail is written again", event.Is("trail-resumed"))
+				w.log.Info("the audit log is written again", event.Is("trail-resumed"))
 			}
 			size, pause, told = min(2*size, maxBatch), firstPause, 0
 			continue
 		}
 		if failed.Code != told && w.overdue() != nil && ctx.Err() == nil {
 			told = failed.Code
-			w.log.Warn("the trail cannot be written: records wait", event.Is("trail-stalled"), zap.Error(failed))
+			w.log.Warn("the audit log cannot be written: records wait", event.Is("trail-stalled"), zap.Error(failed))
 		}
 		select {
 		case <-time.After(pause):

@@ -64,7 +64,7 @@ func (r Route) WithTimeout(limit time.Duration) Route {
 
 func checkKind(kind string) error {
 	if kind == "" || len(kind) > MaxKindBytes || !utf8.ValidString(kind) {
-		return fmt.Errorf("the kind %.40q is no name: use 1 to %d bytes of UTF-8", kind, MaxKindBytes)
+		return fmt.Errorf("the kind %.40q is not a valid name: use 1 to %d bytes of UTF-8", kind, MaxKindBytes)
 	}
 	return nil
 }

@@ -113,7 +113,8 @@ func TestBadWorkersAreRefusedAtOnce(t *testing.T) {
 	assert.True(t, code.Is(err, code.InvalidArgument))
 	for _, text := range []string{
 		"Worker.Queue is empty", `Routes[1]: the kind "task" has a route already`, "Routes[1]: the handler is nil",
-		`Routes[2]: the kind "" is no name`, "Middleware[0] is nil", "MaxStuck is below 0", "Concurrency is below 0",
+		`Routes[2]: the kind "" is not a valid name`,
+		"Middleware[0] is nil", "MaxStuck is below 0", "Concurrency is below 0",
 	} {
 		assert.ErrorContains(t, err, text)
 	}

@@ -46,7 +46,7 @@ func New(kinds ...string) *Worker {
 		}, []string{"queue", "group", "kind", "outcome"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "tierq_worker_refused_settles_total",
-			Help: "Settles that a host refused or did not answer, by code. Such a message can come again.",
+			Help: "Settles that a host refused or did not answer, by code. Such a message may be redelivered.",
 		}, []string{"queue", "group", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "tierq_worker_duration_seconds", Help: "How long handlers ran.",
