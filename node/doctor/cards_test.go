@@ -46,6 +46,14 @@ func filled(p *tierqv1.Partition) *tierqv1.Partition {
 	return p
 }
 
+func TestRemedyOfASilentWitness(t *testing.T) {
+	witness := examineAll(fleetOf(3)).Cards()[0].Cause
+	require.Contains(t, witness.Remedy, "tierq witness")
+	require.NotRegexp(t, "full host|tierq serve", witness.Remedy)
+	require.Equal(t, []string{"RB-6"}, witness.Runbook)
+	require.Regexp(t, "tierq serve.*tierq witness", examineAll(fleetOf(3, 2)).Cards()[0].Cause.Remedy)
+}
+
 func TestFindingsFoldUnderSilentHosts(t *testing.T) {
 	degraded := func(hosts ...uint64) *tierqv1.Partition { return inState(on(hosts...), stateSoft, 1) }
 	leaderless := func() *tierqv1.Queue { return queueOf("q", inState(on(1, 2, 3), stateElecting, 0)) }

@@ -74,7 +74,7 @@ type Finding struct {
 	names   names
 	// surveyed says that a survey's card has the finding.
 	surveyed bool
-	// causeRemedy replaces the problem's remedy, if the finding follows from hosts that run.
+	// causeRemedy replaces the problem's remedy, if the finding follows from hosts that run or is about witnesses.
 	causeRemedy string
 }
 

@@ -24,6 +24,7 @@ func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 			f.say("%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
 		}
 	}
+	e.adviseWitnesses(st.Hosts)
 	for _, id := range st.UnjoinedHosts {
 		if f := e.find(hostUnjoined, ofHost(id)); f != nil {
 			f.say("it has not joined the fleet yet, so it has no vote: start it, or see its log if it runs")
@@ -43,6 +44,18 @@ func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 	}
 	e.catalogLeader(fleet, st)
 	e.apiAddresses(st.Hosts)
+}
+
+// adviseWitnesses leaves full hosts out of the remedy if only witnesses are silent.
+func (e *Examination) adviseWitnesses(hosts []*tierqv1.Host) {
+	if slices.ContainsFunc(hosts, func(h *tierqv1.Host) bool { return !h.Runs() && h.Role != "witness" }) {
+		return
+	}
+	for i := range e.findings {
+		if f := &e.findings[i]; f.problem == hostSilent {
+			f.causeRemedy = problems[hostSilent].witnessRemedy
+		}
+	}
 }
 
 func (e *Examination) takeHosts(hosts []*tierqv1.Host) {

@@ -93,6 +93,8 @@ type description struct {
 	one, many string
 	// In a command of the remedy, TENANT, QUEUE, PARTITION, GROUP, HOST and FLAGS stand for the names of a finding.
 	remedy string
+	// witnessRemedy replaces the remedy if all the hosts in question are witnesses.
+	witnessRemedy string
 	// perReplica makes the title count replicas, of which one subject may have several.
 	perReplica bool
 }
@@ -289,6 +291,8 @@ var problems = [problemCount]description{
 		remedy: "On its machine, start a full host with `tierq serve --config " + advice.HostFile + "` and a witness " +
 			"with `tierq witness --config " + advice.HostFile + "`; if the host runs, see its log and its network. " +
 			"See RB-3 of the runbook, or RB-6 for a witness, or RB-9 if its disk is gone.",
+		witnessRemedy: "Start the witness on its machine with `tierq witness --config " + advice.HostFile + "`. " +
+			"If it already runs, check its log and its network. See RB-6 of the runbook.",
 	},
 	repairBlocked: {
 		check: "repair", result: Warn,
