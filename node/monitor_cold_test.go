@@ -27,6 +27,7 @@ func TestMonitorOfColdQueues(t *testing.T) {
 	run := coldCases(t)
 	run("figures", withWitness, coldQueuesHaveFigures)
 	run("lost hosts", withWitness, coldQueuesShowLostHosts)
+	run("failures and schedules", withWitness, coldQueuesShowFailuresAndSchedules)
 	run("pages", withWitness, coldQueuesComeInPages)
 	run("SQS", withWitness, coldQueuesHaveSQSCounts)
 	run("series", withWitness, coldSeriesAreBounded)
@@ -71,7 +72,7 @@ func coldQueuesHaveFigures(f *faultFleet) {
 	f.withoutWake(func() {
 		byBacklog := &tierqv1.ListQueueStatsRequest{Sort: "waiting", Descending: true, Limit: 2}
 		shows(v, v.ListQueueStats, byBacklog, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
-			require.Equal(t, []uint32{16, 1, 1, 0, 0, 0, 0}, l.ViewCounts)
+			require.Equal(t, []uint32{16, 1, 1, 0, 0, 0, 0, 1, 0}, l.ViewCounts)
 			wide := l.Queues[0]
 			require.Equal(t, "wide", wide.Name)
 			require.True(t, wide.Cold)
@@ -113,6 +114,48 @@ func coldQueuesHaveFigures(f *faultFleet) {
 	require.NoError(f, v.c.DeleteQueue(f.ctx, "wide"))
 	f.cools()
 	f.eventually("the totals follow", func() bool { return f.gauge(f.nodes[0], "tierq_tenant_backlog", testTenant) == 7 })
+}
+
+func coldQueuesShowFailuresAndSchedules(f *faultFleet) {
+	v := f.viewer(f.nodes[0])
+	f.createUnborn()
+	v.create(&tierqv1.CreateQueueRequest{Name: "mail"})
+	_, err := v.c.CreateGroup(f.ctx, &tierqv1.CreateGroupRequest{
+		Queue: "mail", Name: "g", Config: &tierqv1.GroupConfig{DeadLetterQueue: "idle-01"},
+	})
+	require.NoError(f, err)
+	v.send("mail", 0, 1)
+	v.reject("mail", "bad", v.take("mail", 0, "worker", 1))
+	_, err = v.c.PutSchedule(f.ctx, &tierqv1.PutScheduleRequest{
+		Queue: "idle-02", Name: "leap", Spec: &tierqv1.ScheduleSpec{Cron: "0 0 29 feb *"},
+	})
+	require.NoError(f, err)
+	moved := &tierqv1.ListQueueStatsRequest{Search: "idle-01"}
+	linked := func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
+		require.Equal(t, []string{"mail"}, l.Queues[0].DeadLetterSources)
+	}
+	shows(v, v.ListQueueStats, moved, linked)
+	f.cools()
+
+	f.withoutWake(func() {
+		only := func(view tierqv1.QueueView, check func(*assert.CollectT, *tierqv1.QueueStats)) {
+			r := &tierqv1.ListQueueStatsRequest{View: view}
+			shows(v, v.ListQueueStats, r, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
+				require.Len(t, l.Queues, 1)
+				require.True(t, l.Queues[0].Cold)
+				require.Zero(t, l.WithoutLoad)
+				check(t, l.Queues[0])
+			})
+		}
+		only(tierqv1.QueueView_QUEUE_VIEW_FAILING, func(t *assert.CollectT, q *tierqv1.QueueStats) {
+			require.Equal(t, []string{"idle-01"}, q.DeadLetterQueues)
+		})
+		only(tierqv1.QueueView_QUEUE_VIEW_SCHEDULED, func(t *assert.CollectT, q *tierqv1.QueueStats) {
+			require.Equal(t, "idle-02", q.Name)
+			require.EqualValues(t, 1, q.Load.GetSchedules())
+		})
+		shows(v, v.ListQueueStats, moved, linked)
+	})
 }
 
 func coldQueuesShowLostHosts(f *faultFleet) {

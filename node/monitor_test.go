@@ -321,7 +321,7 @@ func monitorRefuses(v viewer, _ *Node) {
 	v.create(&tierqv1.CreateQueueRequest{Name: "q"}, "g")
 	long := strings.Repeat("x", 256)
 	for text, r := range map[string]*tierqv1.ListQueueStatsRequest{
-		"search: more than 255 bytes": {Search: long}, "view: 7": {View: 7}, "view: -1": {View: -1},
+		"search: more than 255 bytes": {Search: long}, "view: 9": {View: 9}, "view: -1": {View: -1},
 		"use one of again, consumers,": {Sort: "size"}, "limit: 201, use 1 to 200": {Limit: 201},
 	} {
 		refuses(v, v.ListQueueStats, r, code.InvalidArgument, text)

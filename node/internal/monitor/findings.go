@@ -54,6 +54,11 @@ func (s *survey) examine(sc scope) *digest {
 	}
 	d := &digest{counts: counts, findings: e.Groups(), cards: e.Cards(), tenant: s.tenantIn(sc)}
 	d.nextLoss, counts.AtRisk = e.Losses()
+	for _, card := range d.cards {
+		if card.Queue != nil {
+			s.letterLinks().annotate(card.Queue, sc)
+		}
+	}
 	if sc.onlyCold {
 		d.findings, d.cards = ofQueues(d.findings), cardsOfQueues(d.cards)
 	}

@@ -35,9 +35,13 @@ var views = [...]func(*tierqv1.QueueStats) bool{
 		return s.DataCopies == 1 || s.State == oneDisk
 	},
 	tierqv1.QueueView_QUEUE_VIEW_NO_CONSUMER: func(s *tierqv1.QueueStats) bool {
-		return slices.Contains(s.Concerns, concernNoConsumer)
+		return slices.Contains(s.Concerns, concernNoConsumer) && len(s.DeadLetterSources) == 0
 	},
 	tierqv1.QueueView_QUEUE_VIEW_MOVED: func(s *tierqv1.QueueStats) bool { return s.Load.GetMoved() > 0 },
+	tierqv1.QueueView_QUEUE_VIEW_FAILING: func(s *tierqv1.QueueStats) bool {
+		return s.Load.GetRetrying()+s.Load.GetDead() > 0 || len(s.DeadLetterQueues) > 0
+	},
+	tierqv1.QueueView_QUEUE_VIEW_SCHEDULED: func(s *tierqv1.QueueStats) bool { return s.Load.GetSchedules() > 0 },
 }
 
 // figure reads the number by which a queue is sorted; false if it is absent.
@@ -63,6 +67,7 @@ var sorts = map[string]figure{
 	"out":       ofLoad(func(l *tierqv1.QueueLoad) *float64 { return l.OutPerSecond }),
 	"again":     ofLoad(func(l *tierqv1.QueueLoad) *float64 { return l.AgainPerSecond }),
 	"in-flight": ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return l.InFlight }),
+	"retrying":  ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return &l.Retrying }),
 	"dead":      ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return &l.Dead }),
 	"delayed":   ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return &l.Delayed }),
 	"consumers": ofLoad(func(l *tierqv1.QueueLoad) *uint32 { return l.Consumers }),
@@ -78,10 +83,10 @@ func (m *Monitor) ListQueueStats(ctx context.Context,
 	if err != nil {
 		return nil, err
 	}
-	out, page := list(s.sketches(sc), sc, r)
+	out, page := list(s.sketches(sc), s.letterLinks(), sc, r)
 	out.SurveyedUnixMs = unixMs(s.at)
 	for _, q := range page {
-		out.Queues = append(out.Queues, m.withHistory(s.whole(q.id)))
+		out.Queues = append(out.Queues, s.letterLinks().annotate(m.withHistory(s.whole(q.id)), sc))
 	}
 	return out, nil
 }
@@ -101,22 +106,28 @@ func checkList(r *tierqv1.ListQueueStatsRequest) error {
 }
 
 // list returns the answer to a checked request without its queues, and the queues of its page.
-func list(queues iter.Seq[*queueFigures], sc scope,
+func list(queues iter.Seq[*queueFigures], links letterLinks, sc scope,
 	r *tierqv1.ListQueueStatsRequest) (*tierqv1.ListQueueStatsResponse, []listed) {
 	out := &tierqv1.ListQueueStatsResponse{ViewCounts: make([]uint32, len(views))}
 	words := strings.Fields(strings.ToLower(r.GetSearch()))
 	var matched []listed
 	by := sorts[r.GetSort()]
+	seen := &tierqv1.QueueStats{} // Other calls share the stats of a survey, so the links go into this copy.
 	for q := range queues {
 		if !sc.covers(q) || !q.matches(words, sc) {
 			continue
 		}
+		seen.Tenant, seen.Name, seen.Concerns, seen.Load = q.tenant, q.queue.Name, q.stats.Concerns, q.stats.Load
+		seen.State, seen.DataCopies = q.stats.State, q.stats.DataCopies
+		if links.annotate(seen, sc); seen.Load == nil {
+			out.WithoutLoad++
+		}
 		for view, has := range views {
-			if has(q.stats) {
+			if has(seen) {
 				out.ViewCounts[view]++
 			}
 		}
-		if views[r.GetView()](q.stats) {
+		if views[r.GetView()](seen) {
 			matched = append(matched, listedBy(by, q, len(matched)))
 			out.Dead += q.stats.Load.GetDead()
 			out.Delayed += q.stats.Load.GetDelayed()

@@ -59,10 +59,12 @@ func (q *queueFigures) load(parts []partitionFigures) *tierqv1.QueueLoad {
 		load.Messages += p.stored.Messages
 		load.Bytes += p.stored.Bytes
 		load.Delayed += p.stored.Delayed
+		load.Schedules += p.stored.Schedules
 		for _, g := range p.groups {
 			if load.Dead += g.Dead; g.Config.GetDeadLetterQueue() != "" {
 				load.Moved += g.Exported
 			}
+			load.Retrying += g.Retrying
 			unfinished[g.Name] += g.Unfinished
 			load.Waiting = max(load.Waiting, unfinished[g.Name])
 		}

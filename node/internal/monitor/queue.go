@@ -28,6 +28,12 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 	}
 	q := s.queues[0]
 	rights, all := api.RightsOf(ctx), m.surveyor.last.Load()
+	var links letterLinks
+	if all != nil {
+		if id, _ := all.stamp.view.TenantID(q.tenant); id == q.tenantID {
+			links = all.letterLinks()
+		}
+	}
 	if rights.Grants != "" {
 		all = nil // Overview has the loops among the caller's queues.
 	}
@@ -37,6 +43,7 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 		Findings: ofQueues(e.Groups()), Cards: cardsOfQueues(e.Cards()),
 		SqsAttributes: sqs.Attributes(named, q.tenantID, q.groups),
 	}
+	links.annotate(out.Stats, scope{grants: rights.Grants})
 	for i, p := range q.parts {
 		stats := &tierqv1.PartitionStats{Number: p.Number, State: p.state, Load: q.load(q.parts[i : i+1])}
 		if rights.Has(api.RoleAdmin) && rights.Grants.Allow(api.RoleAdmin, named.Name) {

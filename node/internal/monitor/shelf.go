@@ -32,7 +32,8 @@ type shelved struct {
 	// known says that all partitions have been read. The other figures need it.
 	known                  bool
 	waiting, dead, delayed uint64
-	moved                  uint64
+	moved, retrying        uint64
+	messages, schedules    uint64
 	oldest                 time.Time // since when the oldest message waits; zero: none does
 }
 
@@ -153,6 +154,18 @@ func (s *shelf) ids() (ids []uint64) {
 		ids = append(ids, id)
 	}
 	return ids
+}
+
+// moving returns the queues that have moved dead letters, in no order.
+func (s *shelf) moving() (rows []*shelved) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, q := range s.queues {
+		if q.moved > 0 {
+			rows = append(rows, q)
+		}
+	}
+	return rows
 }
 
 // sumBeside returns the totals of a tenant's known queues without some of them, and how many queues these are.

@@ -244,7 +244,7 @@ func (s *stocker) sum(row *shelved, q catalog.Queue, checks StatusFunc, now time
 	}
 	if load := f.load(f.parts); load != nil {
 		row.known, row.waiting, row.dead, row.delayed = true, load.Waiting, load.Dead, load.Delayed
-		row.moved = load.Moved
+		row.moved, row.retrying, row.messages, row.schedules = load.Moved, load.Retrying, load.Messages, load.Schedules
 		if age := load.GetOldestAgeMs(); age > 0 {
 			row.oldest = now.Add(-time.Duration(age) * time.Millisecond)
 		}

@@ -46,6 +46,9 @@ type survey struct {
 	members func() *tierqv1.ListHostsResponse
 	// digests holds a func() *digest for each scope that was asked for.
 	digests sync.Map
+	// links is set by letterLinks.
+	links   letterLinks
+	linking sync.Once
 }
 
 // surveyor takes this host's surveys.

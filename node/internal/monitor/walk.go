@@ -120,6 +120,7 @@ func (q *queueFigures) draw(of catalog.Queue, model *tierqv1.QueueStats, row *sh
 	q.stats.State, q.stats.DataCopies, q.stats.Concerns = model.State, model.DataCopies, model.Concerns
 	if q.stats.Load = nil; row != nil && row.known {
 		load.Waiting, load.Dead, load.Delayed, load.Moved = row.waiting, row.dead, row.delayed, row.moved
+		load.Retrying, load.Schedules = row.retrying, row.schedules
 		*load.OldestAgeMs, q.stats.Load = uint64(row.age(now).Milliseconds()), load
 	}
 	return q

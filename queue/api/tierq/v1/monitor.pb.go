@@ -90,10 +90,14 @@ const (
 	QueueView_QUEUE_VIEW_DEAD     QueueView = 2
 	QueueView_QUEUE_VIEW_DELAYED  QueueView = 3
 	QueueView_QUEUE_VIEW_ONE_DISK QueueView = 4
-	// Queues with the concern no-consumer.
+	// Queues with the concern no-consumer, except those that have dead_letter_sources.
 	QueueView_QUEUE_VIEW_NO_CONSUMER QueueView = 5
 	// Queues whose load has moved dead letters.
 	QueueView_QUEUE_VIEW_MOVED QueueView = 6
+	// Queues that have retrying messages, dead letters, or an entry in dead_letter_queues.
+	QueueView_QUEUE_VIEW_FAILING QueueView = 7
+	// Queues that have schedules.
+	QueueView_QUEUE_VIEW_SCHEDULED QueueView = 8
 )
 
 // Enum value maps for QueueView.
@@ -106,6 +110,8 @@ var (
 		4: "QUEUE_VIEW_ONE_DISK",
 		5: "QUEUE_VIEW_NO_CONSUMER",
 		6: "QUEUE_VIEW_MOVED",
+		7: "QUEUE_VIEW_FAILING",
+		8: "QUEUE_VIEW_SCHEDULED",
 	}
 	QueueView_value = map[string]int32{
 		"QUEUE_VIEW_ALL":         0,
@@ -115,6 +121,8 @@ var (
 		"QUEUE_VIEW_ONE_DISK":    4,
 		"QUEUE_VIEW_NO_CONSUMER": 5,
 		"QUEUE_VIEW_MOVED":       6,
+		"QUEUE_VIEW_FAILING":     7,
+		"QUEUE_VIEW_SCHEDULED":   8,
 	}
 )
 
@@ -1236,9 +1244,9 @@ type ListQueueStatsRequest struct {
 	// TENANT/NAME. If all tenants are listed, so is every word, except for the queues of the default tenant.
 	Search string    `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
 	View   QueueView `protobuf:"varint,3,opt,name=view,proto3,enum=tierq.v1.QueueView" json:"view,omitempty"`
-	// name, state, waiting, oldest, in, out, again, in-flight, dead, delayed or consumers; absent metrics come last.
-	// Names go by tenant first, and states from HEALTHY over ONE_DISK, READ_ONLY and UNKNOWN to STOPPED. Empty: the most
-	// serious concern first, then by name.
+	// name, state, waiting, oldest, in, out, again, in-flight, retrying, dead, delayed or consumers; absent metrics come
+	// last. Names go by tenant first, and states from HEALTHY over ONE_DISK, READ_ONLY and UNKNOWN to STOPPED. Empty: the
+	// most serious concern first, then by name.
 	Sort       string `protobuf:"bytes,4,opt,name=sort,proto3" json:"sort,omitempty"`
 	Descending bool   `protobuf:"varint,5,opt,name=descending,proto3" json:"descending,omitempty"`
 	Offset     uint32 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
@@ -1338,8 +1346,10 @@ type ListQueueStatsResponse struct {
 	Dead           uint64 `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
 	Delayed        uint64 `protobuf:"varint,5,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	SurveyedUnixMs uint64 `protobuf:"varint,6,opt,name=surveyed_unix_ms,json=surveyedUnixMs,proto3" json:"surveyed_unix_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// How many queues of the search have no load. A view that depends on the load may lack them.
+	WithoutLoad   uint32 `protobuf:"varint,7,opt,name=without_load,json=withoutLoad,proto3" json:"without_load,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListQueueStatsResponse) Reset() {
@@ -1414,6 +1424,13 @@ func (x *ListQueueStatsResponse) GetSurveyedUnixMs() uint64 {
 	return 0
 }
 
+func (x *ListQueueStatsResponse) GetWithoutLoad() uint32 {
+	if x != nil {
+		return x.WithoutLoad
+	}
+	return 0
+}
+
 type QueueStats struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Tenant     string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1433,9 +1450,14 @@ type QueueStats struct {
 	// The groups that the concern no-consumer is about.
 	GroupsWithoutConsumer []string `protobuf:"bytes,9,rep,name=groups_without_consumer,json=groupsWithoutConsumer,proto3" json:"groups_without_consumer,omitempty"`
 	// All partitions are stopped until their next use. The state is the one that they would have then.
-	Cold          bool `protobuf:"varint,10,opt,name=cold,proto3" json:"cold,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cold bool `protobuf:"varint,10,opt,name=cold,proto3" json:"cold,omitempty"`
+	// The dead-letter queues that the groups name and that store messages, if the queue has moved dead letters.
+	// At most 5.
+	DeadLetterQueues []string `protobuf:"bytes,11,rep,name=dead_letter_queues,json=deadLetterQueues,proto3" json:"dead_letter_queues,omitempty"`
+	// The queues that have this queue among their dead_letter_queues. At most 5.
+	DeadLetterSources []string `protobuf:"bytes,12,rep,name=dead_letter_sources,json=deadLetterSources,proto3" json:"dead_letter_sources,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *QueueStats) Reset() {
@@ -1538,6 +1560,20 @@ func (x *QueueStats) GetCold() bool {
 	return false
 }
 
+func (x *QueueStats) GetDeadLetterQueues() []string {
+	if x != nil {
+		return x.DeadLetterQueues
+	}
+	return nil
+}
+
+func (x *QueueStats) GetDeadLetterSources() []string {
+	if x != nil {
+		return x.DeadLetterSources
+	}
+	return nil
+}
+
 type QueueLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The backlog: the unfinished messages of the group that has the most.
@@ -1563,7 +1599,10 @@ type QueueLoad struct {
 	AgainPerSecond *float64 `protobuf:"fixed64,12,opt,name=again_per_second,json=againPerSecond,proto3,oneof" json:"again_per_second,omitempty"`
 	// How many dead letters the queue's groups have ever moved to a dead-letter queue. They may have left that queue
 	// since.
-	Moved         uint64 `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
+	Moved uint64 `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
+	// The sum of the groups' field retrying, which includes the messages whose backoff has ended.
+	Retrying      uint64 `protobuf:"varint,14,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	Schedules     uint64 `protobuf:"varint,15,opt,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1685,6 +1724,20 @@ func (x *QueueLoad) GetAgainPerSecond() float64 {
 func (x *QueueLoad) GetMoved() uint64 {
 	if x != nil {
 		return x.Moved
+	}
+	return 0
+}
+
+func (x *QueueLoad) GetRetrying() uint64 {
+	if x != nil {
+		return x.Retrying
+	}
+	return 0
+}
+
+func (x *QueueLoad) GetSchedules() uint64 {
+	if x != nil {
+		return x.Schedules
 	}
 	return 0
 }
@@ -2512,7 +2565,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"descending\x18\x05 \x01(\bR\n" +
 	"descending\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\rR\x06offset\x12\x14\n" +
-	"\x05limit\x18\a \x01(\rR\x05limit\"\xd9\x01\n" +
+	"\x05limit\x18\a \x01(\rR\x05limit\"\xfc\x01\n" +
 	"\x16ListQueueStatsResponse\x12,\n" +
 	"\x06queues\x18\x01 \x03(\v2\x14.tierq.v1.QueueStatsR\x06queues\x12\x18\n" +
 	"\amatched\x18\x02 \x01(\rR\amatched\x12\x1f\n" +
@@ -2520,7 +2573,8 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"viewCounts\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x04R\x04dead\x12\x18\n" +
 	"\adelayed\x18\x05 \x01(\x04R\adelayed\x12(\n" +
-	"\x10surveyed_unix_ms\x18\x06 \x01(\x04R\x0esurveyedUnixMs\"\xdf\x02\n" +
+	"\x10surveyed_unix_ms\x18\x06 \x01(\x04R\x0esurveyedUnixMs\x12!\n" +
+	"\fwithout_load\x18\a \x01(\rR\vwithoutLoad\"\xbd\x03\n" +
 	"\n" +
 	"QueueStats\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
@@ -2536,7 +2590,9 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x0fwaiting_history\x18\b \x03(\x02R\x0ewaitingHistory\x126\n" +
 	"\x17groups_without_consumer\x18\t \x03(\tR\x15groupsWithoutConsumer\x12\x12\n" +
 	"\x04cold\x18\n" +
-	" \x01(\bR\x04cold\"\x8c\x04\n" +
+	" \x01(\bR\x04cold\x12,\n" +
+	"\x12dead_letter_queues\x18\v \x03(\tR\x10deadLetterQueues\x12.\n" +
+	"\x13dead_letter_sources\x18\f \x03(\tR\x11deadLetterSources\"\xc6\x04\n" +
 	"\tQueueLoad\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -2551,7 +2607,9 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	" \x01(\x01H\x03R\vinPerSecond\x88\x01\x01\x12)\n" +
 	"\x0eout_per_second\x18\v \x01(\x01H\x04R\foutPerSecond\x88\x01\x01\x12-\n" +
 	"\x10again_per_second\x18\f \x01(\x01H\x05R\x0eagainPerSecond\x88\x01\x01\x12\x14\n" +
-	"\x05moved\x18\r \x01(\x04R\x05movedB\x10\n" +
+	"\x05moved\x18\r \x01(\x04R\x05moved\x12\x1a\n" +
+	"\bretrying\x18\x0e \x01(\x04R\bretrying\x12\x1c\n" +
+	"\tschedules\x18\x0f \x01(\x04R\tschedulesB\x10\n" +
 	"\x0e_oldest_age_msB\f\n" +
 	"\n" +
 	"_in_flightB\f\n" +
@@ -2630,7 +2688,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x13QUEUE_STATE_HEALTHY\x10\x01\x12\x18\n" +
 	"\x14QUEUE_STATE_ONE_DISK\x10\x02\x12\x19\n" +
 	"\x15QUEUE_STATE_READ_ONLY\x10\x03\x12\x17\n" +
-	"\x13QUEUE_STATE_STOPPED\x10\x04*\xb0\x01\n" +
+	"\x13QUEUE_STATE_STOPPED\x10\x04*\xe2\x01\n" +
 	"\tQueueView\x12\x12\n" +
 	"\x0eQUEUE_VIEW_ALL\x10\x00\x12\x17\n" +
 	"\x13QUEUE_VIEW_CONCERNS\x10\x01\x12\x13\n" +
@@ -2638,7 +2696,9 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x12QUEUE_VIEW_DELAYED\x10\x03\x12\x17\n" +
 	"\x13QUEUE_VIEW_ONE_DISK\x10\x04\x12\x1a\n" +
 	"\x16QUEUE_VIEW_NO_CONSUMER\x10\x05\x12\x14\n" +
-	"\x10QUEUE_VIEW_MOVED\x10\x062\xf3\x03\n" +
+	"\x10QUEUE_VIEW_MOVED\x10\x06\x12\x16\n" +
+	"\x12QUEUE_VIEW_FAILING\x10\a\x12\x18\n" +
+	"\x14QUEUE_VIEW_SCHEDULED\x10\b2\xf3\x03\n" +
 	"\x0eMonitorService\x12A\n" +
 	"\bOverview\x12\x19.tierq.v1.OverviewRequest\x1a\x1a.tierq.v1.OverviewResponse\x12S\n" +
 	"\x0eListQueueStats\x12\x1f.tierq.v1.ListQueueStatsRequest\x1a .tierq.v1.ListQueueStatsResponse\x12P\n" +
