@@ -129,12 +129,12 @@ func (a actor) createQueue() {
 	a.See("dialog [role=alert]", "Partitions", "whole number")
 	a.SeeDisabled("dialog", "Create the queue")
 	a.Fill("dialog", "Partitions", "")
-	a.Fill("dialog", "Order", "key")
+	a.Fill("dialog", "Ordering", "key")
 	a.Click("dialog", "More options")
-	a.Fill("dialog", "Most messages", "1,000")
+	a.Fill("dialog", "Max messages", "1,000")
 	a.finish("Create the queue")
 	a.Visit("queues/" + a.q.name)
-	a.See("main", "in order by key")
+	a.See("main", "ordered by key")
 	require.Equal(a.T, tierqv1.Ordering_ORDERING_KEY, a.q.options().Ordering)
 	require.EqualValues(a.T, 1000, a.q.options().MaxMessages)
 }
@@ -180,6 +180,7 @@ func (a actor) awaitDue(in time.Duration) (due time.Time) {
 
 func (a actor) explain() {
 	const scope = "section:has([aria-label='What to explain'])"
+	a.Click(queueTabs, "Groups")
 	a.Fill(scope, "What to explain", "the address")
 	a.Fill(scope, "the address", "2")
 	a.Click(scope, "Explain")
@@ -193,8 +194,9 @@ func (a actor) explain() {
 	require.Contains(a.T, a.paste(scope), "packer")
 	a.SeeCell("Consumers", "packer", "Group", "$default")
 
+	a.Click(queueTabs, "Partitions")
 	a.Click("main", "Compare the replicas")
-	require.Contains(a.T, a.paste("details"), "equal")
+	require.Contains(a.T, a.paste("details:not(.findings)"), "equal")
 }
 
 func (a actor) verdict(req *tierqv1.ExplainGroupRequest) string {
@@ -208,7 +210,7 @@ func (a actor) verdict(req *tierqv1.ExplainGroupRequest) string {
 
 func (a actor) steerQueue() {
 	a.Click("main", "Configure")
-	a.Fill("dialog", "Largest body", "4096")
+	a.Fill("dialog", "Max body size", "4096")
 	a.finish("Save the options")
 	holds(a.T, "the new limit", func() bool { return a.q.options().MaxBodyBytes == 4096 })
 	require.EqualValues(a.T, 1000, a.q.options().MaxMessages, "the other options stay")
@@ -222,16 +224,17 @@ func (a actor) steerQueue() {
 func (a actor) steerGroup() {
 	groups := browser.TableNamed("Groups")
 	config := func() *tierqv1.GroupConfig { return a.q.group("$default").GetConfig() }
+	a.Click(queueTabs, "Groups")
 	a.Click(groups, "Configure")
 	a.Fill("dialog", "Lease", "1m30s")
-	a.Fill("dialog", "Attempts", "7")
-	a.Fill("dialog", "Rate per key", "500/s")
-	a.finish("Save the policy")
+	a.Fill("dialog", "Max attempts", "7")
+	a.Fill("dialog", "Rate limit per key", "500/s")
+	a.finish("Save the options")
 	holds(a.T, "the new policy", func() bool { return config().LeaseMs == 90_000 && config().MaxAttempts == 7 })
 	a.See(groups, "500/1s per key")
 	a.Click(groups, "Configure")
-	a.Fill("dialog", "Rate per key", "none")
-	a.finish("Save the policy")
+	a.Fill("dialog", "Rate limit per key", "none")
+	a.finish("Save the options")
 	holds(a.T, "no limit", func() bool { return config().Limits.IsEmpty() })
 	for _, verb := range []string{"Pause", "Resume"} {
 		a.Click(groups, verb)
@@ -243,7 +246,7 @@ func (a actor) steerGroup() {
 	a.Fill("dialog", "Name", "audit")
 	a.Fill("dialog", "Start", "latest")
 	a.finish("Create the group")
-	a.SeeCell("Groups", "audit", "Unfinished", "0")
+	a.SeeCell("Groups", "audit", "Backlog", "0")
 	a.SeeExactly(groups+" tbody th", "$default", "audit")
 	a.resetAudit()
 	a.Click(groups+" tr:last-child", "Delete")
@@ -316,21 +319,21 @@ func (a actor) redriveAndPurge() {
 		a.q.reject(d, string(d.Body))
 	}
 	a.Visit("dead/" + a.q.name)
-	a.SeeCell("Reasons", "-x", "Messages", "12")
-	a.Click(browser.TableNamed("Reasons"), "-x")
+	a.SeeCell("Errors", "-x", "Messages", "12")
+	a.Click(browser.TableNamed("Errors"), "-x")
 	a.redrive(12)
 	a.awaitDead(map[string]int{"timeout": 12, "unreadable": 12})
 	for _, d := range a.q.take(12, "") {
 		require.Equal(a.T, awkwardText, string(d.Body))
 	}
 
-	a.Click(browser.TableNamed("Reasons"), "timeout")
-	a.Click("main", "Remove for good")
-	a.destroy("Remove for good", a.q.name, "PurgeDeadLetters")
+	a.Click(browser.TableNamed("Errors"), "timeout")
+	a.Click(".redrive", "Remove permanently")
+	a.destroy("Remove permanently", a.q.name, "PurgeDeadLetters")
 	a.awaitDead(map[string]int{"unreadable": 12})
-	a.Click("main", "Take all reasons")
-	a.Click("main", "Remove for good")
-	a.destroy("Remove for good", a.q.name, "PurgeDeadLetters")
+	a.Click("main", "Select all errors")
+	a.Click(".redrive", "Remove permanently")
+	a.destroy("Remove permanently", a.q.name, "PurgeDeadLetters")
 	a.awaitDead(nil)
 }
 
@@ -338,13 +341,13 @@ func (a actor) redriveAndPurge() {
 func (a actor) redrive(n int) {
 	a.Fill(".redrive", "At most", "0")
 	a.See(".redrive [role=alert]", "Rate")
-	a.SeeDisabled(".redrive", "Send again")
+	a.SeeDisabled(".redrive", "Redrive")
 	a.Fill(".redrive", "At most", "14")
 	if a.byCommand {
 		a.paste(".redrive")
 		return
 	}
-	a.Click(".redrive", "Send again")
+	a.Click(".redrive", "Redrive")
 	a.See(".redrive", fmt.Sprintf("%d of %d", n, n))
 }
 
@@ -359,7 +362,7 @@ func (a actor) listConsumers() {
 		a.q.publish(client.Message{Body: []byte("x")})
 		a.q.take(1, fmt.Sprint("consumer-", i))
 	}
-	a.Visit("queues/" + a.q.name)
+	a.Visit("queues/" + a.q.name + "?tab=groups")
 	require.Contains(a.T, a.paste("section:has([aria-label='Consumers'])"), "consumer-20")
 }
 
@@ -371,7 +374,7 @@ func (a actor) resetOnePartition() {
 	require.NoError(a.T, err)
 	_, err = a.q.c.CreateGroup(a.T.Context(), late)
 	require.NoError(a.T, err)
-	a.SeeCell("Groups", "late", "Unfinished", "0")
+	a.SeeCell("Groups", "late", "Backlog", "0")
 	a.Click(browser.TableNamed("Groups")+" tr:last-child", "Reset")
 	a.Fill("dialog", "Start", "address")
 	a.Fill("dialog", "Address or time", "1")
@@ -396,7 +399,7 @@ func (a actor) manageAccess(name string) {
 	a.Visit("access")
 	a.Click("main", "Create a tenant")
 	a.Fill("dialog", "Name", name)
-	a.Fill("dialog", "Queues", "5")
+	a.Fill("dialog", "Max queues", "5")
 	a.finish("Create the tenant")
 	a.Open("access") // The screen would ask again only after some seconds.
 	a.Fill("main", "Filter tenants", name)

@@ -5,6 +5,8 @@ package console
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/browser"
@@ -21,7 +23,7 @@ func TestConsoleCards(t *testing.T) {
 	b := browser.New(t, f.Host(1))
 	b.Open("")
 	b.See(".needs > .info:only-child", "pay/0 would refuse publishes")
-	b.SeeExactly("h1", "The only queue works, and deliveries go on if any one host stops.")
+	b.SeeExactly("h1", "The only queue works, and deliveries continue if any one host stops.")
 	b.See("h2", "Nothing urgent")
 
 	mail := backstage{t, c, "mail"}.create(1, nil)
@@ -40,7 +42,10 @@ func TestConsoleCards(t *testing.T) {
 	b.Click("[data-check=hosts]", "Partition pay/0 refuses publishes")
 	b.See("[data-effect=quorum] a[href='runbook.html#rb-1']")
 	b.SeeExactly("[data-check=hosts] > p a", "RB-3 of the runbook", "RB-6", "RB-9")
+	b.See(".events li", "quorum", "read-only")
+	require.NotRegexp(t, "started|leads|leader", b.Read(".events"), "routine events")
 	b.Visit("queues/small")
+	b.Click("main", "Needs attention")
 	b.SeeExactly(titles, full, "Host 2 is silent")
 
 	b.Click(".needs", "RB-15 of the runbook")

@@ -17,16 +17,18 @@ import (
 )
 
 const (
-	searchForm = "form.search"
-	acts       = "[aria-label=Acts]"
+	searchForm = "form.finder"
+	acts       = "[aria-label='Bulk actions']"
 )
 
 // search fills pairs of a label and a text into an empty form.
 func search(b *browser.Browser, fields ...string) {
 	b.T.Helper()
-	if active, _ := browser.Evaluate[bool](b, `() => shown('.searching').length > 0`); active {
-		b.Click(searchForm, "Clear")
-	}
+	b.Until("an empty form", `form => {
+		const button = named(form + ' button', 'Clear') ?? named(form + ' button', 'More filters');
+		button?.click();
+		return !button && shown(form + ' .search').length > 0 ? '' : 'not yet';
+	}`, searchForm)
 	for i := 0; i < len(fields); i += 2 {
 		b.Fill(searchForm, fields[i], fields[i+1])
 	}
@@ -59,49 +61,53 @@ func (a actor) findAndAct() {
 		})
 	}
 	a.q.putOff(a.q.takeOne(awkwardLine, 1, ""), "poison")
+	partition := a.q.stored()[0].Partition
+	at := func(address int) string { return fmt.Sprintf("%d:%d", partition, address) }
 	a.Visit("queues/" + a.q.name)
-	a.See(searchForm, "$default")
-	a.Click("main", "Find a message")
+	a.See(stateTabs, "Retrying 1")
+	a.Press("/")
 	a.See(searchForm + " input:focus")
 	search(a.Browser, "Since", "yesterday")
-	a.See(searchForm+" [role=alert]", "Since: use how long ago")
+	a.See("[role=alert]", "Since: use how long ago")
 	search(a.Browser, "Since", "1h", "Key", "k")
 	a.See(".searching", "3 messages searched, to the end")
-	a.SeeCell("Messages", "1", "State", "retrying")
-	a.SeeCell("Messages", "3", "State", "blocked")
-	a.See(".detail", "retrying in $default", "poison", "Next attempt")
+	a.SeeCell("Messages", at(1), "State", "retrying")
+	a.SeeCell("Messages", at(3), "State", "blocked")
+	a.Click(messages, at(1))
+	a.See(".detail", "retrying in $default", "poison", "Next try")
 
-	search(a.Browser, "Text in the body", awkwardLine, "Reason begins", "poi")
+	search(a.Browser, "Text in the body", awkwardLine, "Error begins", "poi")
 	a.See(".searching", "to the end")
 	require.Contains(a.T, a.paste("section:has("+searchForm+")"), "retrying")
 	a.Click(acts, "Retry now")
-	a.See("dialog", "all matches", "would change 1 message")
+	a.See("dialog", "all matching", "would change 1 message")
 	a.finish("Retry now")
 	a.q.takeOne(awkwardLine, 2, awkwardLine)
 
-	a.See(browser.TableNamed("Consumers"), "Release")
+	a.Click(queueTabs, "Groups")
 	a.Click(browser.TableNamed("Consumers"), "Release")
 	a.finish("Release the messages")
 	a.q.takeOne(awkwardLine, 2, "stuck")
 
+	a.Click(queueTabs, "Messages")
 	search(a.Browser, "Key", "k")
-	a.SeeCell("Messages", "1", "State", "in-flight")
+	a.SeeCell("Messages", at(1), "State", "in-flight")
 	tick(a.Browser, messages, 0)
 	a.See(acts, "1 selected")
 	a.Click(acts, "Remove")
-	a.See("dialog", "would change 0 messages", "1 is held", "by stuck")
-	a.Fill("dialog", "Held messages", "take them, and void their receipts")
-	a.destroy("Remove for good", a.q.name, "ActOnMessages")
+	a.See("dialog", "would change 0 messages", "1 is leased", "by stuck")
+	a.Fill("dialog", "Messages in flight", "include them and end their leases")
+	a.destroy("Remove permanently", a.q.name, "ActOnMessages")
 	a.q.takeOne("second", 1, "")
 
 	search(a.Browser, "Header", "n=third")
-	a.SeeCell("Messages", "3", "State", "blocked")
-	a.Click(acts, "Bury")
-	a.Fill("dialog", "Reason", awkwardLine)
-	a.finish("Make dead letters")
+	a.SeeCell("Messages", at(3), "State", "blocked")
+	a.Click(acts, "Dead-letter")
+	a.Fill("dialog", "Error text", awkwardLine)
+	a.finish("Dead-letter")
 	a.awaitDead(map[string]int{awkwardLine: 1})
 	if !a.byCommand {
-		a.SeeCell("Messages", "3", "State", "dead")
+		a.SeeCell("Messages", at(3), "State", "dead")
 	}
 }
 
@@ -131,7 +137,7 @@ func TestConsoleSearchOfMany(t *testing.T) {
 	f.AwaitCalm()
 	b := browser.New(t, f.Host(1))
 	b.Open("queues/orders")
-	b.See(searchForm, "In the group")
+	b.See(stateTabs, "Retrying")
 
 	began, order := time.Now(), fmt.Sprintf(`"order":%d,`, *orders-7)
 	search(b, "Text in the body", order)
@@ -145,7 +151,8 @@ func TestConsoleSearchOfMany(t *testing.T) {
 	b.Click("main", "Next")
 	b.See(".searching", "to the end")
 
-	search(b, "State", "retrying")
+	b.Click(searchForm, "Clear")
+	b.Click(stateTabs, "Retrying")
 	b.Click(acts, "Retry now")
 	b.See("dialog", "would change 10,000 messages")
 	began = time.Now()

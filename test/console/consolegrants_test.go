@@ -83,12 +83,14 @@ func seeRolesByQueue(b *browser.Browser) {
 	b.See("table.queues", "own", "mail-out", "orders")
 	b.SeeNone(`header a[href="#/trail"]`)
 	for _, screen := range []struct{ place, text, lacks string }{
-		{"", "mail-out", "Lately"}, {"hosts", "Host 2", "Catch-up"}, {"trail", "takes an operator", "Search"},
-		{"queues/orders", "Send a message", "Find a message|Purge|Try a filter"},
-		{"dead/orders", "role consume", "Send again"}, {"delayed/orders", "role consume", "Reschedule"},
-		{"queues/mail-out", "mail-out-body", "Send a message|Purge|Reset|Release"},
-		{"dead/mail-out", "mail-out-body", "Send again"}, {"delayed/mail-out", "mail-out-body", "Reschedule"},
-		{"dead/own?group=moving", "Send again", "hidden"}, {"delayed/own", "Reschedule", "role consume"},
+		{"", "mail-out", "Recent events"}, {"hosts", "Host 2", "Catch-up"}, {"trail", "needs an operator", "Search"},
+		{"queues/orders", "Send a message", "Search|Purge"},
+		{"queues/orders?tab=groups", "$default", "Try a filter|Reset"},
+		{"queues/mail-out?tab=groups", "packer", "Reset|Release"},
+		{"dead/orders", "role consume", "Redrive"}, {"delayed/orders", "role consume", "Reschedule"},
+		{"queues/mail-out", "mail-out-body", "Send a message|Purge|Remove|Redrive"},
+		{"dead/mail-out", "mail-out-body", "Redrive"}, {"delayed/mail-out", "mail-out-body", "Reschedule"},
+		{"dead/own?group=moving", "Redrive", "hidden"}, {"delayed/own", "Reschedule", "role consume"},
 		{"access", "admin:own, consume:mail-*, produce:orders", "Revoke"}, {"queues/own", "own-body", "role admin"},
 	} {
 		b.Visit(screen.place)
@@ -103,10 +105,15 @@ func seeRolesByQueue(b *browser.Browser) {
 }
 
 func makeLimitedToken(b *browser.Browser) {
-	b.See("header nav", "Trail")
+	b.See("header nav", "Audit log")
+	b.Visit("events?event=admin-call")
+	b.See(".events", "Overview")
+	b.Visit("")
+	b.See(".events li")
+	require.NotRegexp(b.T, "Overview|CreateQueue", b.Read(".events"))
 	b.Visit("access")
 	b.Click("main", "Create a token")
-	b.Fill("dialog", "Only the queues", "orders, mail-*")
+	b.Fill("dialog", "Limit to queues", "orders, mail-*")
 	b.Fill("dialog", "Expires after", "0")
 	b.See("dialog .problem", "1s to 3660d")
 	b.Fill("dialog", "Expires after", "90d")
@@ -118,16 +125,16 @@ func makeLimitedToken(b *browser.Browser) {
 }
 
 func findInTheTrail(b *browser.Browser, token string, axe bool) {
-	acts := browser.TableNamed("Acts")
-	b.Click("header nav", "Trail")
-	b.See(acts, "CreateGroup", "refused")
+	acts := browser.TableNamed("Audit log")
+	b.Click("header nav", "Audit log")
+	b.See(acts, "CreateGroup", "denied")
 	b.See(acts+" tr", "PauseQueue", "done", `ann<img src=x>\u202e`, "own")
 	inspect(b, "the trail", axe)
 	b.Fill("main", "Since", "soon")
 	b.Click("main", "Search")
 	b.See(".problem", "Since: use")
 	for label, text := range map[string]string{
-		"Tenant": "default", "Queue": "own", "Call begins": "create", "Caller": "root", "Since": "1h",
+		"Tenant": "default", "Queue": "own", "Operation": "create", "Caller": "root", "Since": "1h",
 	} {
 		b.Fill("main", label, text)
 	}

@@ -48,19 +48,21 @@ func TestConsoleAccessibility(t *testing.T) {
 	sendByKeyboard(b, q)
 	f.Host(2).Kill()
 	for _, screen := range [][2]string{
-		{"queues", "table.queues"}, {"dead", ".detail"}, {"delayed", ".detail"}, {"hosts", "table .bad"},
+		{"queues", "table.queues"}, {"dead", ".jobs"}, {"delayed", ".detail"}, {"hosts", "table .bad"},
 		{"events", ".events li"}, {"access", browser.TableNamed("Tokens")}, {"", "main:has([data-check]) canvas"},
-		{"queues/" + q.name, "main:has(.detail) canvas"},
+		{"queues/" + q.name + "?tab=groups", browser.TableNamed("Consumers")},
+		{"queues/" + q.name + "?tab=metrics", "canvas"}, {"queues/" + q.name + "?tab=partitions", "table"},
+		{"queues/" + q.name + "?group=*", ".jobs"}, {"queues/" + q.name, ".jobs .badge"},
 	} {
 		b.Visit(screen[0])
 		b.See(screen[1])
 		inspect(b, "full "+screen[0], axe)
 	}
-	search(b, "Key", long, "In the group", "")
-	b.See(".searching", "to the end")
 	search(b, "Key", long)
 	b.SeeCell("Messages", "1", "State", "dead")
 	tick(b, browser.TableNamed("Messages"), 0)
+	b.Click(browser.TableNamed("Messages"), "1")
+	b.Click("main", "Needs attention")
 	inspect(b, "a search", axe)
 	b.Click("main", "Purge")
 	b.See("dialog")
@@ -149,4 +151,4 @@ func sendByKeyboard(b *browser.Browser, q backstage) {
 }
 
 // consoleScreens are the screens that need no queue.
-var consoleScreens = []string{"", "queues", "dead", "delayed", "hosts", "events", "access"}
+var consoleScreens = []string{"", "queues", "dead", "delayed", "schedules", "hosts", "events", "access"}

@@ -41,11 +41,12 @@ func TestConsoleHostLoss(t *testing.T) {
 	seeSilentHost(b)
 
 	witness.Kill()
-	b.See("h1", "Hosts 2 and 3 are silent", "stands still")
+	b.See("h1", "Hosts 2 and 3 are silent", "unavailable")
 	b.See(".needs > .bad:only-child", "Hosts 2, 3 are silent", "The catalog has no leader", "orders/0 has no leader")
-	b.Visit("queues/orders")
+	b.Visit("queues/orders?tab=partitions")
+	b.Click("main", "Needs attention")
 	b.See(".needs > .bad:only-child", "Hosts 2, 3 are silent", "orders/0 has no leader")
-	b.SeeCell("Partitions", "0", "State", "stands still")
+	b.SeeCell("Partitions", "0", "State", "unavailable")
 	b.SeeFigure("Backlog", "1")
 
 	own.Pause()
@@ -69,14 +70,14 @@ func TestConsoleHostLoss(t *testing.T) {
 
 func seeSilentHost(b *browser.Browser) {
 	require.Contains(b.T, b.Read(".needs > [data-check=hosts] > p"), "tierq ", "the remedy names a command")
-	b.Click(".needs > [data-check=hosts]", "What")
+	b.Click(".needs > [data-check=hosts]", "Details")
 	b.See(".needs > [data-check=hosts] .examples", "host 2")
 	b.See(".needs > .warn:only-child", "Host 2 is silent", "on one disk", "if one more host stopped")
 	b.See("h1", "would not if")
 	for _, h := range []string{"Host 1", "Host 3"} {
-		b.See("table.loss tr", h, "1 stands still")
+		b.See("table.loss tr", h, "1 unavailable")
 	}
-	for _, column := range []string{"Leads", "Disk free", "Disk sync", "Clock"} {
+	for _, column := range []string{"Leaders", "Disk free", "Disk sync", "Clock offset"} {
 		b.SeeCell("Hosts", "Host 2", column, "not known")
 	}
 }

@@ -40,7 +40,9 @@ func TestConsoleMarkup(t *testing.T) {
 	q := backstage{t, c, "orders"}.create(1, &tierqv1.QueueOptions{Ordering: tierqv1.Ordering_ORDERING_KEY})
 	q.populate(client.Message{
 		Body: []byte(markup("body")), Key: []byte(markup("key")),
-		Headers: []client.Header{{Name: markup("name"), Value: []byte(markup("value"))}},
+		Headers: []client.Header{
+			{Name: markup("name"), Value: []byte(markup("value"))}, {Name: "kind", Value: []byte(markup("kind"))},
+		},
 	}, markup("consumer"), markup("reason"))
 	b := browser.New(t, f.Host(1))
 	b.Open("")
@@ -53,8 +55,10 @@ func TestConsoleMarkup(t *testing.T) {
 
 func seeStoredMarkup(b *browser.Browser) {
 	b.Visit("queues/orders")
-	seeLiterally(b, browser.TableNamed("Messages"), "body", "key")
-	seeLiterally(b, ".detail", "body", "key", "name", "value")
+	seeLiterally(b, browser.TableNamed("Messages"), "body", "key", "kind", "reason")
+	b.Click(browser.TableNamed("Messages"), "1")
+	seeLiterally(b, ".detail", "body", "key", "name", "value", "reason")
+	b.Click(queueTabs, "Groups")
 	seeLiterally(b, browser.TableNamed("Consumers"), "consumer")
 	b.Fill("main", "What to explain", "the key")
 	b.Fill("main", "the key", markup("key"))
@@ -62,11 +66,12 @@ func seeStoredMarkup(b *browser.Browser) {
 	seeLiterally(b, ".chain", "key", "consumer")
 
 	b.Visit("dead/orders")
-	seeLiterally(b, browser.TableNamed("Reasons"), "reason")
+	seeLiterally(b, browser.TableNamed("Errors"), "reason")
+	b.Click(browser.TableNamed("Dead letters"), "1")
 	seeLiterally(b, ".detail", "body", "key", "name", "value", "reason")
-	b.Click(browser.TableNamed("Reasons"), markup("reason"))
+	b.Click(browser.TableNamed("Errors"), markup("reason"))
 	seeLiterally(b, "h2", "reason")
-	b.Click("main", "Remove for good")
+	b.Click("main", "Remove permanently")
 	seeLiterally(b, "dialog", "reason")
 
 	b.Visit("delayed/orders")
@@ -84,7 +89,9 @@ func seeTypedMarkup(b *browser.Browser) {
 	seeLiterally(b, browser.TableNamed("Tokens"), "token")
 
 	// No name may hold markup, so the page shows the name only in the fleet's refusal.
-	for _, form := range [][2]string{{"access", "tenant"}, {"queues", "queue"}, {"queues/orders", "group"}} {
+	for _, form := range [][2]string{
+		{"access", "tenant"}, {"queues", "queue"}, {"queues/orders?tab=groups", "group"},
+	} {
 		b.Visit(form[0])
 		b.Click("main", "Create a "+form[1])
 		b.Fill("dialog", "Name", "<x-made>")
@@ -112,6 +119,8 @@ func seeMarkupOfAddresses(b *browser.Browser) {
 	for _, place := range []string{
 		escaped, "dead/" + escaped, "delayed/" + escaped, "dead/orders?group=" + query, "queues/orders?tenant=" + query,
 		"queues?view=" + query + "&by=" + query + "&page=" + query,
+		"queues/orders?group=" + query, "queues/orders?tab=" + query + "&state=" + query + "&text=" + query,
+		"queues/orders?from=" + query, "schedules?find=" + query + "&page=" + query,
 		"queues/%E0%A4%A", "queues/orders?tenant=%E2%80%AE%0A",
 	} {
 		b.Visit(place)

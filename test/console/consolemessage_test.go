@@ -30,17 +30,21 @@ func TestConsoleMessage(t *testing.T) {
 	d := q.take(1, "packer")[0]
 	require.Equal(t, "order 17", string(d.Body))
 	b.SeeFigure("In flight", "1")
-	b.SeeCell("Consumers", "packer", "Holds", "1")
+	b.Click(queueTabs, "Groups")
+	b.SeeCell("Consumers", "packer", "In flight", "1")
 	q.reject(d, "no such customer")
 	b.SeeFigure("Dead", "1")
 	b.Click("[data-figure=Dead]", "1")
-	b.SeeCell("Reasons", "no such customer", "Messages", "1")
+	b.SeeCell("Messages", "1", "Last error", "no such customer")
+	b.Click("main", "Count the dead letters by error")
+	b.SeeCell("Errors", "no such customer", "Messages", "1")
+	b.Click(browser.TableNamed("Dead letters"), "1")
 	b.See(".detail", "no such customer", "order 17")
 
 	b.Click("main", "Dry run")
 	b.See(".redrive", "1 dead letter would be")
 	require.Equal(t, map[string]int{"no such customer": 1}, q.deadByReason())
-	b.Click("main", "Send again")
+	b.Click("main", "Redrive")
 	b.See(".redrive", "1 of 1")
 	b.See(".redrive progress[value='1'][max='1']")
 	again := q.take(1, "packer")[0]
@@ -53,6 +57,7 @@ func TestConsoleMessage(t *testing.T) {
 func seeEmptyScreens(b *browser.Browser) {
 	for _, screen := range [][2]string{
 		{"Queues", "no queue yet"}, {"Dead letters", "No dead letters"}, {"Delayed", "No delayed messages"},
+		{"Schedules", "No queue has a schedule"},
 		{"Hosts", "All 3 hosts answer"}, {"Events", "Host 1:"}, {"Access", "no token"}, {"Overview", "no queue yet"},
 	} {
 		b.Click("header nav", screen[0])

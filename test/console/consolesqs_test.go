@@ -35,6 +35,7 @@ func TestConsoleSQS(t *testing.T) {
 
 	b := browser.New(t, f.Host(1))
 	b.Open("queues/jobs")
+	b.Click(browser.TableNamed("Messages"), "1")
 	b.See(".detail", "SQS message id", sent.MessageID)
 	u.Do("GetQueueAttributes", object{"QueueUrl": "jobs", "AttributeNames": []string{"All"}}, &want)
 	var shown []string
@@ -44,15 +45,18 @@ func TestConsoleSQS(t *testing.T) {
 		}
 	}
 	require.Subset(t, shown, []string{"45", "RedrivePolicy"})
+	b.Click(queueTabs, "SQS")
 	b.SeeExactly(".attributes :is(dt, dd)", shown...)
 
 	jobs := backstage{t, u.Native, "jobs"}
 	jobs.reject(jobs.take(1, "worker")[0], "no")
 	b.Visit("queues/dead")
+	b.Click(browser.TableNamed("Messages"), "1")
 	b.See(".detail", "tierq-first-id", sent.MessageID)
 
 	backstage{t, u.Native, "native"}.create(1, nil).publish(client.Message{Body: []byte("plain")})
 	b.Visit("queues/native")
+	b.Click(browser.TableNamed("Messages"), "1")
 	b.See(".detail", "plain")
 	requireAbsent(b, "SQS")
 

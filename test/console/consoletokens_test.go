@@ -71,7 +71,7 @@ func TestConsoleTokens(t *testing.T) {
 	seeOwnTenantOnly(b, f.Host(2))
 	b.Visit("queues/acme-orders")
 	rig.Eventually(t, rig.ReadyWithin, "revoke", func() error { return operator.RevokeToken(t.Context(), admin.Id) })
-	b.See("h1", "wants a token")
+	b.See("h1", "needs a token")
 	requireAbsent(b, "acme-body", "acme-packer")
 }
 
@@ -86,7 +86,7 @@ func signOut(b *browser.Browser) {
 	b.Click("header nav", "Queues")
 	b.See("table.queues", "acme-orders")
 	b.Click("header", "Sign out")
-	b.See("h1", "wants a token")
+	b.See("h1", "needs a token")
 	requireAbsent(b, "acme", "zenith", "tierq-0")
 	b.Until("the browser keeps nothing", `() => [...Object.keys(sessionStorage), ...Object.keys(localStorage),
 		...shown('input').map(e => e.value), document.cookie].join('')`)
@@ -108,6 +108,7 @@ func seeAllTenants(b *browser.Browser) string {
 	b.Visit("queues")
 	b.SeeExactly("table.queues tbody th a", "acme/acme-orders", "zenith/zenith-orders")
 	b.Click("table.queues", "zenith/zenith-orders")
+	b.Click(browser.TableNamed("Messages"), "1")
 	b.See(".detail", "zenith-body")
 	b.See(".detail .command", "--tenant zenith")
 
@@ -139,7 +140,8 @@ func revokeReader(b *browser.Browser) {
 var acmeScreens = [][2]string{
 	{"queues/acme-orders", "acme-body"}, {"dead/acme-orders", "acme-body"}, {"delayed/acme-orders", "acme-body"},
 	{"", "acme-orders"}, {"queues", "acme-orders"}, {"hosts", "Host 2"}, {"events", "Only an operator"},
-	{"access", "acme"},
+	{"queues/acme-orders?tab=groups", "acme-packer"}, {"queues/acme-orders?tab=schedules", "no schedule"},
+	{"queues/acme-orders?tab=partitions", "host 2"}, {"schedules", "No queue has"}, {"access", "acme"},
 }
 
 func seeNoChangingButton(b *browser.Browser) {
@@ -151,7 +153,7 @@ func seeNoChangingButton(b *browser.Browser) {
 		b.SeeNone(".problem")
 		buttons, err := browser.Evaluate[[]string](b, `() => shown('main button:not(.row)').map(words)`)
 		require.NoError(b.T, err)
-		require.Subset(b.T, []string{"Copy", "Explain", "Find a message", "Search", "Show", "Try a filter"}, buttons,
+		require.Subset(b.T, []string{"Copy", "Explain", "More filters", "Search", "Try a filter"}, buttons,
 			"on %q", screen[0])
 	}
 }
@@ -169,7 +171,7 @@ func seeOwnTenantOnly(b *browser.Browser, other *rig.Host) {
 	for _, screen := range []string{"queues", "dead", "delayed"} {
 		b.Visit(screen + "/zenith-orders?tenant=zenith")
 		b.See(".problem")
-		b.SeeNone("[data-figure], .detail")
+		b.SeeNone("[data-figure], .detail, .jobs")
 		requireAbsent(b, "zenith-body", "zenith-reason", "zenith-packer")
 		b.Visit(screen + "?tenant=zenith")
 		b.See("main", "acme-orders")
@@ -178,7 +180,7 @@ func seeOwnTenantOnly(b *browser.Browser, other *rig.Host) {
 	other.Kill()
 	b.Visit("")
 	b.See("h1", "Host 2 is silent", "The only queue", "would not if")
-	b.See("table.loss tr", "Host 1", "1 stands still")
+	b.See("table.loss tr", "Host 1", "1 unavailable")
 	b.See(".needs > [data-check=hosts] [data-effect=next-loss]", "acme-orders/0")
 	b.SeeNone(".needs > [data-check]:not([data-check=hosts])")
 	requireAbsent(b, "zenith")

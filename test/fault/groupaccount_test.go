@@ -528,15 +528,15 @@ func (b *bookkeeper) inCommands(at *rig.Host, want states) error {
 // seeIn expects the count on the console's screen of the queue, and the time that a lease of an hour has left.
 func (b *bookkeeper) seeIn(page *browser.Browser) {
 	want := b.count()
-	page.Open("queues/" + b.queue)
+	page.Open("queues/" + b.queue + "?tab=groups")
 	for column, n := range map[string]uint64{
-		"Unfinished": want.unfinished(), "Ready": want.ready, "In flight": want.inFlight, "Retrying": want.retrying,
+		"Backlog": want.unfinished(), "Ready": want.ready, "In flight": want.inFlight, "Retrying": want.retrying,
 		"Delayed": want.delayed, "Blocked": want.blocked, "Dead": want.dead,
 	} {
 		page.SeeCell("Groups", bookGroup, column, strings.TrimPrefix(fmt.Sprint(n), "0"))
 	}
 	page.SeeFigure("Backlog", fmt.Sprint(want.unfinished()))
 	page.SeeFigure("Delayed", fmt.Sprint(want.delayed))
-	page.SeeCell("Consumers", "stuck", "Holds", fmt.Sprint(want.inFlight))
+	page.SeeCell("Consumers", "stuck", "In flight", fmt.Sprint(want.inFlight))
 	page.See(browser.TableNamed("Consumers"), " min")
 }

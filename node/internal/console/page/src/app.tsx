@@ -9,6 +9,7 @@ import {useKeys} from './keys';
 import {current, usePoll} from './poll';
 import {type Route, route} from './route';
 import {Access} from './screens/access';
+import {AllSchedules} from './screens/allschedules';
 import {Dead} from './screens/dead';
 import {Delayed} from './screens/delayed';
 import {Events} from './screens/events';
@@ -28,12 +29,14 @@ function Screen({at}: {at: Route}) {
   switch (at.screen) {
     case '': return <Overview/>;
     case 'queues':
-      return queue ? <Queue key={`${queue.tenant}/${queue.name}`} queue={queue}/> : <Queues params={at.params}/>;
-    case 'dead': return <Dead queue={queue} group={at.params.get('group') ?? ''}/>;
-    case 'delayed': return <Delayed queue={queue}/>;
+      return queue ? <Queue key={`${queue.tenant}/${queue.name}`} queue={queue} params={at.params}/>
+        : <Queues params={at.params}/>;
+    case 'dead': return <Dead queue={queue} params={at.params}/>;
+    case 'delayed': return <Delayed queue={queue} params={at.params}/>;
+    case 'schedules': return <AllSchedules params={at.params}/>;
     case 'hosts': return <Hosts/>;
     case 'events': return <Events params={at.params}/>;
-    case 'access': return <Access/>;
+    case 'access': return <Access params={at.params}/>;
     case 'trail': return <Trail params={at.params}/>;
     default: return <div class="say"><h1>The console has no such page.</h1><p><a href="#/">Overview</a></p></div>;
   }
@@ -43,18 +46,18 @@ function Screen({at}: {at: Route}) {
 function Guard({children}: {children: ComponentChildren}) {
   const error: unknown = useErrorBoundary(reportError)[0];
   if (!error) return children;
-  return <div class="say"><h1>The console could not draw this page.</h1><p>Load the page again.</p></div>;
+  return <div class="say"><h1>The console could not draw this page.</h1><p>Reload the page.</p></div>;
 }
 
 function Unreachable({problem, last}: {problem: Problem; last?: OverviewResponse}) {
   const host = last ? `Host ${last.host}` : 'The host';
   const others = (last?.hosts ?? []).flatMap(({host: h}) => h?.api && h.alive && h.id !== last?.host ? h : []);
   const what = problem.unsupported ? 'runs a version without the console'
-    : problem.name ? 'refuses' : 'does not answer';
+    : problem.name ? 'refuses the call' : 'does not answer';
   return <div class="say" role="alert">
     <h1>{host}, which serves this page, {what}.</h1>
-    <p>The figures are hidden until the host answers. The page asks again every second.</p>
-    <Hint>The last call ended with: <Prose text={problem.text}/></Hint>
+    <p>The page hides all numbers until the host answers, and tries again every second.</p>
+    <Hint>Last error: <Prose text={problem.text}/></Hint>
     {others.map(h => <p><a href={`${location.protocol}//${h.api}/console/${location.hash}`}>
       Open the console of host {h.id}</a></p>)}
   </div>;
@@ -113,7 +116,7 @@ export function App() {
     </main>
     <footer>
       {poll.fresh && fleet && <>Fleet {fleet.fleetId}, as host {fleet.host} sees it. TierQ {fleet.version}. </>}
-      Press <kbd>?</kbd> for keys.
+      Press <kbd>?</kbd> for keyboard shortcuts.
     </footer>
   </FleetContext.Provider>;
 }

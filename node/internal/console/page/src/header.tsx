@@ -7,8 +7,8 @@ import {toggleTheme} from './theme';
 import {Unit} from './ui/parts';
 
 export const screenTitles = new Map([
-  ['', 'Overview'], ['queues', 'Queues'], ['dead', 'Dead letters'], ['delayed', 'Delayed'], ['hosts', 'Hosts'],
-  ['events', 'Events'], ['access', 'Access'], ['trail', 'Trail'],
+  ['', 'Overview'], ['queues', 'Queues'], ['dead', 'Dead letters'], ['delayed', 'Delayed'],
+  ['schedules', 'Schedules'], ['hosts', 'Hosts'], ['events', 'Events'], ['access', 'Access'], ['trail', 'Audit log'],
 ]);
 
 function findQueue(form: HTMLFormElement): void {
@@ -36,7 +36,7 @@ export function Header({screen, fleet, signedIn}: {screen: string; fleet?: Overv
     <button type="button" class="plain" title="Times in UTC, or in your own zone" onClick={toggleZone}>
       {fleet && <time>{clock(fleet.nowUnixMs)}</time>} {zoneName()}
     </button>
-    <button type="button" class="plain" aria-label="Light or dark" onClick={toggleTheme}>
+    <button type="button" class="plain" aria-label="Light or dark theme" onClick={toggleTheme}>
       <svg viewBox="0 0 16 16" width={16} height={16} aria-hidden="true">
         <circle cx={8} cy={8} r={6.2}/><path d="M8 1.8a6.2 6.2 0 0 1 0 12.4z"/>
       </svg>

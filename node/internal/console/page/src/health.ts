@@ -41,5 +41,5 @@ export function aboutHealth(fleet: OverviewResponse): string {
     ...cutLinks(fleet).map(pair => `Hosts ${both(pair)} do not reach each other. `),
     ...pairs(near, h => h.raftSlowWith).map(pair => `The link between hosts ${both(pair)} is slow. `),
   ];
-  return sentences.length > 3 ? `${sentences.length} hosts and links are in trouble. ` : sentences.join('');
+  return sentences.length > 3 ? `${sentences.length} hosts and links are degraded. ` : sentences.join('');
 }

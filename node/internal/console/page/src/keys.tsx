@@ -1,5 +1,6 @@
 import {useLayoutEffect} from 'preact/hooks';
 
+import {screenTitles} from './header';
 import {href} from './route';
 import {toggleZone} from './settings';
 import {toggleTheme} from './theme';
@@ -8,17 +9,17 @@ import {Facts} from './ui/parts';
 
 /** The screens by the key that follows g. */
 const places = new Map([
-  ['o', ''], ['q', 'queues'], ['d', 'dead'], ['l', 'delayed'], ['h', 'hosts'], ['e', 'events'], ['a', 'access'],
-  ['t', 'trail'],
+  ['o', ''], ['q', 'queues'], ['d', 'dead'], ['l', 'delayed'], ['s', 'schedules'], ['h', 'hosts'], ['e', 'events'],
+  ['a', 'access'], ['t', 'trail'],
 ]);
 
 function Help() {
   const keys = [
-    ['/', 'find a queue'], ...[...places].map(([key, path]) => [`g ${key}`, path || 'overview']),
-    ['↓ ↑', 'move in a table'], ['← →', 'read a plot'], ['t', 'light or dark'], ['z', 'UTC or your zone'],
-    ['Esc', 'close'],
+    ['/', 'Search'], ...[...places].map(([key, path]) => [`g ${key}`, screenTitles.get(path)]),
+    ['↓ ↑', 'Move in a table'], ['← →', 'Read the values of a chart'], ['t', 'Light or dark theme'],
+    ['z', 'UTC or your time zone'], ['Esc', 'Close a dialog'],
   ];
-  return <Dialog title="Keys">
+  return <Dialog title="Keyboard shortcuts">
     <Facts facts={keys.map(([key, text]) => [<kbd>{key}</kbd>, text])}/>
     <div class="acts"><CloseButton>Close</CloseButton></div>
   </Dialog>;

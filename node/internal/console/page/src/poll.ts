@@ -30,6 +30,9 @@ export function refreshAll(): void {
   changes.set(changes.value + 1);
 }
 
+/** Returns the function that ends the watch. */
+export const onRefresh = (watcher: () => void): () => void => changes.watch(watcher);
+
 /** Repeats a call while the tab is visible, one call at a time. A new key starts anew. */
 export function usePoll<T>(key: unknown, load: (o: CallOptions) => Promise<T>, options: PollOptions = {}): Polled<T> {
   const id = JSON.stringify(key, (_, v: unknown) => typeof v === 'bigint' ? String(v) : v);
@@ -72,7 +75,7 @@ export function usePoll<T>(key: unknown, load: (o: CallOptions) => Promise<T>, o
     };
     const now = () => void ask();
     now();
-    const unwatch = changes.watch(now);
+    const unwatch = onRefresh(now);
     document.addEventListener('visibilitychange', now);
     return () => {
       stop();

@@ -33,6 +33,14 @@ export function queueHref(queue: QueueRef, screen = 'queues', params: Params = {
   return href(`${screen}/${encodeURIComponent(queue.name)}`, {tenant, ...params});
 }
 
+/** The list of a queue's messages in a state. Without a group, the page chooses the one that has the most. */
+export function listHref(queue: QueueRef, state: string, params: Params = {}): string {
+  return queueHref(queue, 'queues', {state, ...params});
+}
+
+export const pageOf = (params: URLSearchParams): number =>
+  Number(/^[1-9]\d{0,5}$/.exec(params.get('page') ?? '')?.[0] ?? 1);
+
 /** The present address with some parameters changed. An empty value removes its parameter. */
 export function changed(params: Params): string {
   const {screen, queue, params: old} = route.value;

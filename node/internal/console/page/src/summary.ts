@@ -15,9 +15,9 @@ export function aboutPorts(fleet: OverviewResponse): string {
   const unexplained = (host: Host) => cutPorts(host).some(({from}) =>
     from.some(id => !links.some(pair => pair.includes(id) && pair.includes(host.id))));
   const cut = fleet.hosts.flatMap(({host}) => host && runs(host) && unexplained(host) ? String(host.id) : []);
-  if (cut.length > 3) return `Ports of ${cut.length} hosts are cut. `;
-  if (cut.length > 1) return `Ports of hosts ${list(cut)} are cut. `;
-  return cut.length > 0 ? `A port of host ${list(cut)} is cut. ` : '';
+  if (cut.length > 3) return `Ports of ${cut.length} hosts are unreachable. `;
+  if (cut.length > 1) return `Ports of hosts ${list(cut)} are unreachable. `;
+  return cut.length > 0 ? `A port of host ${list(cut)} is unreachable. ` : '';
 }
 
 function aboutHosts(fleet: OverviewResponse): string {
@@ -32,7 +32,7 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
   const all = q.total === 1 ? 'The only queue' : q.total === 2 ? 'Both queues' : `All ${num(q.total)} queues`;
   const some = (n: number, one: string, many: string) =>
     `${n === q.total ? all : `${num(n)} of ${num(q.total)} queues`} ${n === 1 ? one : many}`;
-  if (q.stopped > 0) return `${some(q.stopped, 'stands', 'stand')} still.`;
+  if (q.stopped > 0) return `${some(q.stopped, 'is', 'are')} unavailable.`;
   if (q.unknown > 0) return `${some(q.unknown, 'is', 'are')} in a state that no host reports.`;
   if (q.readOnly > 0) return `${some(q.readOnly, 'refuses', 'refuse')} publishes.`;
   const work = some(q.total, 'works', 'work');
@@ -47,7 +47,7 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
     return `${work}, but ${which}would not if ${host} stopped.`;
   }
   if (findings.some(f => f.result === 'fail')) return `${work}, but a check fails.`;
-  if (q.atRisk > 0) return `${work}, and deliveries go on if any one host stops.`;
+  if (q.atRisk > 0) return `${work}, and deliveries continue if any one host stops.`;
   return `${work}, and any one host can stop without harm.`;
 }
 

@@ -10,6 +10,8 @@ import {concernsOf} from '../src/concerns';
 import {filterLines} from '../src/filter';
 import {age, bytes, short, when} from '../src/format';
 import {allows, parseGrants} from '../src/grants';
+import {likeliestGroup, listOf} from '../src/lists';
+import {folded, matters} from '../src/news';
 import {durationText, parseCount, parseDuration, parseRate, parseTime, rateText} from '../src/parse';
 import {summary} from '../src/summary';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
@@ -17,10 +19,40 @@ import {filterWarnings, scheduleWarnings} from '../src/warnings';
 
 test('a group without a consumer is named, unless it is the only one', () => {
   const of = (groups, groupsWithoutConsumer) =>
-    concernsOf({concerns: ['no-consumer'], load: {groups, waiting: 60n, dead: 0n}, groupsWithoutConsumer})[0];
-  assert.equal(of(1, ['w']).text, '60 messages wait. No consumer holds or asks for any.');
-  assert.equal(of(2, ['audit']).text, 'No consumer holds or asks for a message of group audit.');
+    concernsOf({concerns: ['no-consumer'], load: {groups, waiting: 60n, dead: 0n}, groupsWithoutConsumer,
+      deadLetterSources: []})[0];
+  assert.equal(of(1, ['w']).text, '60 messages are waiting. No consumer is receiving.');
+  assert.equal(of(2, ['audit']).text, 'No consumer receives the messages of group audit.');
   assert.equal(of(6, ['a', 'b', 'c', 'd', 'e']).note, 'no consumer in groups a, b, c and 2 more');
+});
+
+test('a dead-letter queue has dead letters, not a missing consumer', () => {
+  const q = {concerns: ['no-consumer'], load: {messages: 6n}, groupsWithoutConsumer: [], deadLetterSources: ['mail']};
+  assert.deepEqual(concernsOf(q).map(c => c.note), ['6 dead letters from mail']);
+});
+
+test('a link without a group opens the group that has the most of its state', () => {
+  const group = (name, counts) => ({name, unfinished: 0n, retrying: 0n, dead: 0n, partitions: [], ...counts});
+  const groups = [
+    group('idle'), group('slow', {unfinished: 900n}), group('buried', {dead: 3n}),
+    group('overdue', {unfinished: 1n, retrying: 1n, account: {retrying: 0n}}),
+  ];
+  const report = {groups, stats: {load: {}}, unreportedHosts: []};
+  assert.deepEqual(['', 'backlog', 'dead', 'failed'].map(list => likeliestGroup(list, report).name),
+    ['buried', 'slow', 'buried', 'overdue']);
+  assert.deepEqual([listOf('failed', groups[3]), listOf('failed', groups[0]), listOf('x')],
+    ['backlog', 'retrying', '']);
+});
+
+test('the overview leaves out routine events, and folds repeated ones', () => {
+  const event = (name, details = {}) => ({event: name, text: name, shard: 5n, details});
+  const quorum = (from, to) => event('quorum', {from, to});
+  const all = [
+    event('admin-call'), event('leader'), quorum('electing', 'healthy'), quorum('healthy', 'soft'), event('unheard-of'),
+    quorum('healthy', 'soft'), quorum('soft', 'healthy'),
+  ];
+  assert.deepEqual(folded(all.filter(matters).map(e => ({host: 1n, event: e}))).map(e => [e.event.event, e.similar]),
+    [['quorum', 1], ['unheard-of', 0], ['quorum', 0]]);
 });
 
 test('the summary names the gravest state, and the cost of the next failure', () => {
@@ -28,7 +60,7 @@ test('the summary names the gravest state, and the cost of the next failure', ()
   const host = (id, alive, cut) => ({host: {id, alive, raftCutFrom: id === cut ? [1, 2] : [], peerCutFrom: []}});
   const of = (queues, alive = [true, true, true], findings = [], cut = 0) =>
     summary({queues, findings, nextLoss, hosts: alive.map((up, i) => host(i + 1, up, cut))});
-  assert.equal(of({total: 0}, undefined, [], 3), 'A port of host 3 is cut. There is no queue yet.');
+  assert.equal(of({total: 0}, undefined, [], 3), 'A port of host 3 is unreachable. There is no queue yet.');
   assert.equal(of({total: 0}), 'There is no queue yet.');
   assert.equal(of({total: 1200}), 'All 1,200 queues work, and any one host can stop without harm.');
   assert.equal(of({total: 1, atRisk: 1}, [true]), 'The only queue works, on a single server with one disk.');
@@ -36,7 +68,7 @@ test('the summary names the gravest state, and the cost of the next failure', ()
   assert.equal(of({total: 2, atRisk: 2}, [true, false, true]),
     'Host 2 is silent. Both queues work, but would not if host 1 or 3 stopped.');
   assert.equal(of({total: 5, stopped: 1, readOnly: 2}, [true, false, false]),
-    'Hosts 2 and 3 are silent. 1 of 5 queues stands still.');
+    'Hosts 2 and 3 are silent. 1 of 5 queues is unavailable.');
   assert.equal(of({total: 5, readOnly: 2, atRisk: 5}), '2 of 5 queues refuse publishes.');
   assert.equal(of({total: 3, unknown: 3}), 'All 3 queues are in a state that no host reports.');
   assert.equal(of({total: 3}, undefined, [{result: 'fail'}]), 'All 3 queues work, but a check fails.');
@@ -131,7 +163,7 @@ test('a strict queue with two full replicas is no warning in a whole fleet', () 
   const hosts = [1, 2, 3].map(id => ({host: {id, alive: true, raftCutFrom: [], peerCutFrom: []}}));
   const nextLoss = [1, 1, 0].map((readOnly, i) => ({host: i + 1, stopped: 0, readOnly}));
   assert.equal(summary({queues: {total: 2, atRisk: 1}, findings: [{result: 'warn'}], nextLoss, hosts}),
-    'Both queues work, and deliveries go on if any one host stops.');
+    'Both queues work, and deliveries continue if any one host stops.');
 });
 
 test('a time is read with its zone, or else in that of the page', () => {

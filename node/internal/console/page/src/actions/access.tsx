@@ -11,13 +11,13 @@ import {apply, fieldsOf, optionsOf} from './options';
 const {uint32, uint64} = optionsOf<Tenant>();
 
 const quotas = [
-  uint32('maxQueues', 'max-queues', 'Queues', {hint: 'Empty: any number'}),
-  uint64('maxBytes', 'max-bytes', 'Bytes', {hint: 'Empty: any number'}),
-  uint32('publishRate', 'publish-rate', 'Messages a second', {hint: 'Through each host; empty: any number'}),
-  uint32('maxPartitions', 'max-partitions', 'Partitions', {hint: 'Empty: the default'}),
-  uint32('maxGroups', 'max-groups', 'Groups', {hint: 'On each host; empty: the default'}),
-  uint32('maxLeases', 'max-leases', 'Leases', {hint: 'On each host; empty: the default'}),
-  uint32('maxStreams', 'max-streams', 'Streams', {hint: 'On each host; empty: the default'}),
+  uint32('maxQueues', 'max-queues', 'Max queues', {hint: 'Empty: no limit'}),
+  uint64('maxBytes', 'max-bytes', 'Max bytes', {hint: 'Empty: no limit'}),
+  uint32('publishRate', 'publish-rate', 'Publishes per second', {hint: 'On each host; empty: no limit'}),
+  uint32('maxPartitions', 'max-partitions', 'Max partitions', {hint: 'Empty: the default'}),
+  uint32('maxGroups', 'max-groups', 'Max groups', {hint: 'On each host; empty: the default'}),
+  uint32('maxLeases', 'max-leases', 'Max leases', {hint: 'On each host; empty: the default'}),
+  uint32('maxStreams', 'max-streams', 'Max streams', {hint: 'On each host; empty: the default'}),
 ];
 
 /** Changes the quotas of `before`, or without `before` makes a tenant that is not among `taken`. */
@@ -31,7 +31,7 @@ export function putTenant(taken: Tenant[], before?: Tenant): Action {
       const tenant = clone(TenantSchema, start);
       tenant.name ||= value('name').trim();
       // The call would replace the quotas of the tenant that has this name.
-      if (!before && taken.some(t => t.name === tenant.name)) throw new Error('Name: a tenant has it: choose another');
+      if (!before && taken.some(t => t.name === tenant.name)) throw new Error('Name: it is taken: choose another');
       return {
         cli: {verb: 'tenant put', args: [tenant.name || 'NAME'], flags: apply(quotas, tenant, value).flags},
         run: async () => {
@@ -46,7 +46,7 @@ export function putTenant(taken: Tenant[], before?: Tenant): Action {
 export function deleteTenant({name}: Tenant): Action {
   return {
     title: `Delete the tenant ${name}?`,
-    text: 'The tenant’s tokens end with it.',
+    text: 'The tenant’s tokens are revoked too.',
     button: 'Delete the tenant',
     plan: () => ({
       cli: {verb: 'tenant delete', args: [name]},
@@ -74,14 +74,14 @@ export function createToken(tenants: Tenant[]): Action {
     fields: [
       {name: 'tenant', label: 'Tenant', choices: tenants.map(t => t.name)},
       {name: 'role', label: 'Roles', choices: ['produce', 'consume', 'produce,consume', 'admin', 'operator'],
-        hint: 'Admin: all of the tenant. Operator: everything'},
+        hint: 'Admin manages one tenant, operator the fleet'},
       {name: 'name', label: 'Name', hint: 'What the token is for'},
-      {name: 'queues', label: 'Only the queues', hint: 'Such as orders, mail-*; empty: all', maxLength: 8192},
+      {name: 'queues', label: 'Limit to queues', hint: 'Such as orders, mail-*; empty: all', maxLength: 8192},
       {name: 'expires', label: 'Expires after', hint: 'Such as 90d; empty: never'},
     ],
     plan: value => {
       const [tenant, role, name] = [value('tenant'), value('role'), value('name')];
-      const grants = parseGrants('Only the queues', role.split(','), value('queues'));
+      const grants = parseGrants('Limit to queues', role.split(','), value('queues'));
       const roles = grants.length > 0 ? [] : role.split(',');
       const expires = value('expires').replaceAll(' ', '');
       const life = lifeOf(expires);
@@ -93,7 +93,7 @@ export function createToken(tenants: Tenant[]): Action {
           const made = await api.access.createToken({token: {tenant, name, roles, grants, expiresUnixMs}});
           if (made.expiresUnixMs !== expiresUnixMs) { // A balancer has chosen an older host.
             await api.access.revokeToken({id: made.id});
-            throw new Error('the host knows no expiry of tokens: finish the upgrade');
+            throw new Error('the host does not support token expiry: finish the upgrade');
           }
           return new Keep(<>
             <p>Copy the token now. The fleet keeps only its hash, and cannot show the token again.</p>

@@ -80,13 +80,13 @@ const removed = (n: number) => `${plural(n, 'dead letter was', 'dead letters wer
 export function purgeDead(s: Selection, from?: string): Action {
   const moved = from !== undefined;
   return {
-    title: `Remove dead letters of ${s.queue.name} for good?`,
+    title: `Permanently remove dead letters of ${s.queue.name}?`,
     text: <>
-      This removes {s.reason ? <>the dead letters whose reason begins with “<UserText text={s.reason}/>”</>
+      This removes {s.reason ? <>the dead letters whose error begins with “<UserText text={s.reason}/>”</>
         : 'all dead letters'} {moved ? `that the group ${s.group} has in ${from}` : `from the group ${s.group}`}.
-      A backup is the only way back. <Matched selection={s} moved={moved}/>
+      This cannot be undone. <Matched selection={s} moved={moved}/>
     </>,
-    button: 'Remove for good',
+    button: 'Remove permanently',
     plan: () => ({
       cli: deadCli('purge', s, {moved}), confirm: s.queue.name, run: async () => removed(await purge(s, moved)),
     }),
@@ -117,9 +117,9 @@ export function purgeTicked(s: Selection, t: Ticked): Action {
   const {others, cli, run} = onTicked(s, t, deadCli('purge', s, {moved: t.moved}),
     (partition, addresses) => purge(s, t.moved, {partition, addresses}));
   return {
-    title: `Remove ${plural(t.letters.length, 'dead letter')} of ${s.queue.name} for good?`,
-    text: <>A backup is the only way back.{others}</>,
-    button: 'Remove for good',
+    title: `Permanently remove ${plural(t.letters.length, 'dead letter')} of ${s.queue.name}?`,
+    text: <>This cannot be undone.{others}</>,
+    button: 'Remove permanently',
     plan: () => ({cli, confirm: s.queue.name, run: async () => removed(await run())}),
   };
 }
@@ -133,12 +133,12 @@ export function redriveTicked(s: Selection, t: Ticked): Action {
     await api.redrives.startRedrive({...base, letters: {partition, addresses}}, of(s.queue));
     return addresses.length;
   });
-  const said = (n: number) => t.moved ? `A redrive has begun for ${plural(n, 'dead letter')}.`
-    : `${plural(n, 'dead letter was', 'dead letters were')} sent again.`;
+  const said = (n: number) => t.moved ? `A redrive has started for ${plural(n, 'dead letter')}.`
+    : `${plural(n, 'dead letter was', 'dead letters were')} redriven.`;
   return {
-    title: `Send ${plural(t.letters.length, 'dead letter')} of ${s.queue.name} again?`,
-    text: <>A letter goes back to the group {s.group} alone, and begins again at attempt 1.{others}</>,
-    button: 'Send again',
+    title: `Redrive ${plural(t.letters.length, 'dead letter')} of ${s.queue.name}?`,
+    text: <>A dead letter is delivered again, to the group {s.group} only. It starts again at attempt 1.{others}</>,
+    button: 'Redrive',
     plan: () => ({cli, run: async () => said(await run())}),
   };
 }
@@ -146,13 +146,13 @@ export function redriveTicked(s: Selection, t: Ticked): Action {
 export function cancelRedrive(queue: QueueRef, id: bigint): Action {
   return {
     title: 'Stop this redrive?',
-    text: 'The letters that were sent again stay so, and the others stay dead.',
+    text: 'Messages that were already redriven stay in the queue. The others remain dead letters.',
     button: 'Stop the redrive',
     plan: () => ({
       cli: {verb: 'dead cancel', args: [queue.name, id], tenant: queue.tenant},
       run: async () => {
         await api.redrives.cancelRedrive({queue: queue.name, id}, of(queue));
-        return 'The redrive stops.';
+        return 'The redrive is stopping.';
       },
     }),
   };

@@ -5,19 +5,21 @@ import {age} from '../format';
 import {durationText, parseDuration} from '../parse';
 import type {Action} from '../ui/dialog';
 
+type Delayed = Pick<DelayedMessage, 'partition' | 'address' | 'visibleUnixMs'>;
+
 /** The due time makes the fleet refuse the change if somebody has rescheduled the message meanwhile. */
-function target(queue: QueueRef, m: DelayedMessage) {
+function target(queue: QueueRef, m: Delayed) {
   return {queue: queue.name, partition: m.partition, address: m.address, expectedVisibleUnixMs: m.visibleUnixMs};
 }
 
-function delayedCli(verb: string, queue: QueueRef, m: DelayedMessage, partitions: number, delay?: string): Cli {
+function delayedCli(verb: string, queue: QueueRef, m: Delayed, partitions: number, delay?: string): Cli {
   return {
     verb: `delayed ${verb}`, args: [queue.name, m.address], tenant: queue.tenant,
     flags: {partition: partitions > 1 && m.partition, delay},
   };
 }
 
-export function cancelDelayed(queue: QueueRef, m: DelayedMessage, partitions: number): Action {
+export function cancelDelayed(queue: QueueRef, m: Delayed, partitions: number): Action {
   return {
     title: `Cancel message ${m.address} of ${queue.name}?`,
     text: 'The message is removed, and no group gets it.',
@@ -33,7 +35,7 @@ export function cancelDelayed(queue: QueueRef, m: DelayedMessage, partitions: nu
   };
 }
 
-export function rescheduleDelayed(queue: QueueRef, m: DelayedMessage, partitions: number): Action {
+export function rescheduleDelayed(queue: QueueRef, m: Delayed, partitions: number): Action {
   return {
     title: `Reschedule message ${m.address} of ${queue.name}`,
     button: 'Reschedule',

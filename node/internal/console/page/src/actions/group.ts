@@ -15,11 +15,11 @@ import {apply, fieldsOf, optionsOf} from './options';
 const {duration, text, uint32} = optionsOf<GroupConfig>();
 
 const policy = [
-  duration('leaseMs', 'lease', 'Lease', {hint: 'How long a consumer may hold a message'}),
-  uint32('maxAttempts', 'max-attempts', 'Attempts', {hint: 'Failures before a dead letter'}),
-  duration('backoffBaseMs', 'backoff', 'First pause', {hint: 'After a failure'}),
-  duration('backoffCapMs', 'backoff-cap', 'Longest pause'),
-  uint32('maxInFlight', 'max-in-flight', 'Most in flight', {hint: 'In each partition'}),
+  duration('leaseMs', 'lease', 'Lease', {hint: 'Time to ack a message (visibility timeout)'}),
+  uint32('maxAttempts', 'max-attempts', 'Max attempts', {hint: 'Then the message becomes a dead letter'}),
+  duration('backoffBaseMs', 'backoff', 'Initial backoff', {hint: 'The wait after the first failure'}),
+  duration('backoffCapMs', 'backoff-cap', 'Maximum backoff'),
+  uint32('maxInFlight', 'max-in-flight', 'Max in flight', {hint: 'In each partition'}),
   text('deadLetterQueue', 'dead-letter-queue', 'Dead-letter queue', {hint: 'Empty: dead letters stay in the group'}),
   ...limitOptions,
 ];
@@ -48,7 +48,7 @@ export function createGroup(queue: QueueRef): Action {
         run: async () => {
           const made = await api.groups.createGroup({queue: queue.name, name, config, start: {at}}, of(queue));
           checkKept(config, made.group?.config);
-          return `The queue ${queue.name} has the group ${name}.`;
+          return `The group ${name} of ${queue.name} is ready.`;
         },
       };
     },
@@ -59,14 +59,14 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
   const {name, config: before = create(GroupConfigSchema), configVersion: expectedVersion} = group;
   const overrides = [
     {set: before.unlimitedAttempts, hides: ['max-attempts'], text: 'The group has no limit of attempts. '},
-    {set: before.delaysMs.length > 0, hides: ['backoff', 'backoff-cap'], text: 'The group has a list of pauses. '},
+    {set: before.delaysMs.length > 0, hides: ['backoff', 'backoff-cap'], text: 'The group has its own list of backoffs. '},
   ].filter(o => o.set);
   const options = policy.filter(o => !overrides.some(({hides}) => hides.includes(o.name)));
   return {
     title: `Configure the group ${name}`,
     text: `${overrides.map(o => o.text).join('')}An empty field means the default. ` +
-      'A changed filter holds for later messages.',
-    button: 'Save the policy',
+      'A changed filter applies to later messages.',
+    button: 'Save the options',
     fields: [...fieldsOf(options, before), filterField(before.filter)],
     plan: value => {
       const config = clone(GroupConfigSchema, before);
@@ -77,7 +77,7 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
         run: async () => {
           const saved = await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
           checkKept(config, saved.group?.config);
-          return `The policy of the group ${name} was saved.`;
+          return `The options of the group ${name} were saved.`;
         },
       };
     },
@@ -87,13 +87,13 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
 export function pauseGroup(queue: QueueRef, name: string, pause: boolean): Action {
   return {
     title: `${pause ? 'Pause' : 'Resume'} the group ${name}?`,
-    text: pause ? 'The group gets no message until somebody resumes it. Acks and leases go on.' : undefined,
+    text: pause ? 'The group gets no message until somebody resumes it. Acks still work.' : undefined,
     button: pause ? 'Pause the group' : 'Resume the group',
     plan: () => ({
       cli: groupCli(pause ? 'pause' : 'resume', queue, name),
       run: async () => {
         await (pause ? api.admin.pauseGroup : api.admin.resumeGroup)({queue: queue.name, name}, of(queue));
-        return `The group ${name} is ${pause ? 'paused' : 'no longer paused'}.`;
+        return `The group ${name} was ${pause ? 'paused' : 'resumed'}.`;
       },
     }),
   };
@@ -128,7 +128,7 @@ export function resetGroup(queue: QueueRef, name: string, partitions: number): A
   return {
     title: `Reset the group ${name} of ${queue.name}?`,
     text: 'The group forgets its acks, attempts, leases and dead letters. ' +
-      'It gets every stored message from the new start on again, and no earlier message.',
+      'All stored messages from the new start onward are redelivered.',
     button: 'Reset the group',
     fields: [
       {name: 'start', label: 'Start', choices: ['earliest', 'latest', 'address', 'time']},
@@ -154,7 +154,7 @@ export function resetGroup(queue: QueueRef, name: string, partitions: number): A
 export function deleteGroup(queue: QueueRef, name: string): Action {
   return {
     title: `Delete the group ${name} of ${queue.name}?`,
-    text: 'The group is removed with its place, its leases and its dead letters. ' +
+    text: 'The group is removed with its position, its leases and its dead letters. ' +
       'A work queue then drops the messages that all other groups have finished.',
     button: 'Delete the group',
     plan: () => ({

@@ -33,9 +33,9 @@ function Forecast({of: forecast}: {of: ChangeLayoutResponse}) {
     <Table label="What the hosts would get" rows={forecast.hosts} id={h => h.host} empty="No replica would move."
       columns={[
         {title: 'Host', class: 'whole', cell: h => <>Host {h.host}<Unit>{h.role}</Unit></>},
-        {title: 'Gets', class: 'n', cell: h => num(h.replicasAdded)},
-        {title: 'Loses', class: 'n', cell: h => num(h.replicasRemoved)},
-        {title: 'Room needed', class: 'n',
+        {title: 'Replicas added', class: 'n', cell: h => num(h.replicasAdded)},
+        {title: 'Removed', class: 'n', cell: h => num(h.replicasRemoved)},
+        {title: 'Space needed', class: 'n',
           cell: h => h.fits ? bytes(h.roomNeeded) : <Bad>{bytes(h.roomNeeded)}, not known to fit</Bad>},
       ]}/>
   </>;
@@ -44,8 +44,8 @@ function Forecast({of: forecast}: {of: ChangeLayoutResponse}) {
 function beginLayout(queue: QueueRef | undefined, layout: Layout): Action {
   return {
     title: `Give ${nameOf(queue)} ${layoutText(layout)}?`,
-    text: `Publishers and consumers go on meanwhile.${queue ? '' : ' New queues get this layout too.'}`,
-    button: 'Begin the change',
+    text: `Publishers and consumers keep working.${queue ? '' : ' New queues get this layout too.'}`,
+    button: 'Start the change',
     plan: () => ({
       cli: cliOf(queue, {...layout}),
       run: async () => progressOf(await call(queue, layout)),
@@ -66,7 +66,7 @@ export function changeLayout(queue: QueueRef | undefined, has: Layout): Action {
         cli: cliOf(queue, {...layout, 'dry-run': true}),
         run: async () => new Keep(<>
           <Forecast of={await call(queue, {...layout, dryRun: true})}/>
-          <p><Act kind="main" action={() => beginLayout(queue, layout)}>Go on</Act></p>
+          <p><Act kind="main" action={() => beginLayout(queue, layout)}>Continue</Act></p>
         </>),
       };
     },
@@ -75,9 +75,9 @@ export function changeLayout(queue: QueueRef | undefined, has: Layout): Action {
 
 export function cancelLayout(queue?: QueueRef): Action {
   return {
-    title: `Take the change of ${nameOf(queue)} back?`,
+    title: `Cancel the layout change of ${nameOf(queue)}?`,
     text: 'A queue returns to its former layout, unless all its partitions have the new one already.',
-    button: 'Take the change back',
+    button: 'Cancel the change',
     plan: () => ({
       cli: cliOf(queue, {cancel: true}),
       run: async () => progressOf(await call(queue, {cancel: true})),
@@ -88,7 +88,7 @@ export function cancelLayout(queue?: QueueRef): Action {
 export function pauseRepair(hosts: bigint[]): Action {
   return {
     title: 'Pause the repair of a host',
-    text: 'The host’s replicas stay in place, however long the host is silent. Moves that have begun go on.',
+    text: 'The host’s replicas stay in place, however long the host is silent. Moves that have started continue.',
     button: 'Pause the repair',
     fields: [
       {name: 'host', label: 'Host', choices: hosts.map(String)},
@@ -110,14 +110,14 @@ export function pauseRepair(hosts: bigint[]): Action {
 
 export function resumeRepair(host: bigint): Action {
   return {
-    title: `End the pause of host ${host}?`,
+    title: `Resume the repair of host ${host}?`,
     text: 'If the host has been silent for long enough, its repair begins at once.',
-    button: 'End the pause',
+    button: 'Resume the repair',
     plan: () => ({
       cli: {verb: 'host pause-repair', args: [host], flags: {cancel: true}},
       run: async () => {
         await api.layouts.pauseRepair({host, cancel: true});
-        return `The repair of host ${host} is no longer paused.`;
+        return `The repair of host ${host} was resumed.`;
       },
     }),
   };

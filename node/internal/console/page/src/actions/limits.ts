@@ -20,13 +20,13 @@ function rate(key: 'rate' | 'ratePerKey', name: string, label: string, hint: str
 }
 
 export const limitOptions: Option<GroupConfig>[] = [
-  rate('rate', 'rate', 'Rate', 'Such as 100/1s, or 10/1m:5 with a burst of 5'),
-  rate('ratePerKey', 'rate-per-key', 'Rate per key', 'Empty: no limit'),
+  rate('rate', 'rate', 'Rate limit', 'Such as 100/1s, or 10/1m:5 with a burst of 5'),
+  rate('ratePerKey', 'rate-per-key', 'Rate limit per key', 'Empty: no limit'),
   {
-    name: 'max-in-flight-per-key', label: 'Most in flight per key', hint: 'Empty: no limit',
+    name: 'max-in-flight-per-key', label: 'Max in flight per key', hint: 'Empty: no limit',
     get: from => String(from.limits?.maxInFlightPerKey ?? 0),
     set: (into, text) => {
-      limitsOf(into).maxInFlightPerKey = Number(parseCount('Most in flight per key', text, 32));
+      limitsOf(into).maxInFlightPerKey = Number(parseCount('Max in flight per key', text, 32));
     },
   },
 ];

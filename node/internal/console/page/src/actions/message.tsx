@@ -1,7 +1,7 @@
 import {create} from '@bufbuild/protobuf';
 import {useLayoutEffect, useState} from 'preact/hooks';
 
-import {Act, type HeldByConsumer, MessageQuerySchema} from '../../gen/tierq/v1/message_pb';
+import {Act, type HeldByConsumer, MessageQuerySchema, MessageState} from '../../gen/tierq/v1/message_pb';
 import type {Consumer} from '../../gen/tierq/v1/tierq_pb';
 import {api, of, type Problem, problemOf, type QueueRef} from '../api';
 import type {Cli} from '../cli';
@@ -15,7 +15,7 @@ import {byPartition} from '../ui/select';
 /** The messages of an act: those that are named, or else all that the search matches. */
 export interface Target extends Search {
   queue: QueueRef;
-  named?: {address: bigint; partition: number}[];
+  named?: {address: bigint; partition: number; state?: MessageState}[];
 }
 
 interface Sums {
@@ -57,7 +57,7 @@ function Held({sums: {held, heldMessages}}: {sums: Sums}) {
   if (held === 0n) return null;
   const names = heldMessages.slice(0, namedHolders).map(m =>
     <>{m.partition}:{m.address} by {m.consumer ? <UserText text={m.consumer}/> : 'a consumer without a name'}</>);
-  return <> {plural(held, 'is', 'are')} held: {joined(names)}{held > namedHolders && ', …'}.</>;
+  return <> {plural(held, 'is', 'are')} leased: {joined(names)}{held > namedHolders && ', …'}.</>;
 }
 
 /** Counts once, and not again when the tab comes back: a count may read the whole queue. */
@@ -71,9 +71,9 @@ function DryRun({target, act, progress}: {target: Target; act: Act; progress: St
     return () => abort.abort();
   }, [target, act, progress]);
   return <span class="counted" role="status">
-    {state.problem ? <span class="problem">The dry run has failed: <ProblemText problem={state.problem}/></span>
+    {state.problem ? <span class="problem">The dry run failed: <ProblemText problem={state.problem}/></span>
       : state.sums ? <b>This would change {plural(state.sums.changed, 'message')}.<Held sums={state.sums}/></b>
-        : 'A dry run is counting…'}
+        : 'Counting the messages…'}
     {done > 0 && done < 1 && <progress value={done} aria-label="Progress"/>}
   </span>;
 }
@@ -81,15 +81,19 @@ function DryRun({target, act, progress}: {target: Target; act: Act; progress: St
 const acts = {
   retry: {
     verb: 'message retry', act: Act.RETRY, title: 'Retry', button: 'Retry now', done: 'retried',
-    text: 'This ends backoffs, and counts no attempt. A dead letter begins again at attempt 1.',
+    text: 'The backoff ends now, and no attempt is counted. A dead letter starts again at attempt 1.',
+  },
+  redrive: {
+    verb: 'message retry', act: Act.RETRY, title: 'Redrive', button: 'Redrive', done: 'redriven',
+    text: 'A dead letter is delivered again, to this group only. It starts again at attempt 1.',
   },
   bury: {
-    verb: 'message bury', act: Act.BURY, title: 'Bury', button: 'Make dead letters', done: 'buried',
-    text: 'The messages become dead letters of the group, and their keys go on. A redrive brings them back.',
+    verb: 'message bury', act: Act.BURY, title: 'Dead-letter', button: 'Dead-letter', done: 'dead-lettered',
+    text: 'The messages become dead letters, which unblocks their keys. A redrive brings them back.',
   },
   remove: {
-    verb: 'message remove', act: Act.REMOVE, title: 'Remove', button: 'Remove for good', done: 'removed',
-    text: 'The group never gets these messages, and their keys go on. Other groups keep them.',
+    verb: 'message remove', act: Act.REMOVE, title: 'Remove', button: 'Remove permanently', done: 'removed',
+    text: 'The group never gets these messages, which unblocks their keys. Other groups keep them.',
   },
 };
 
@@ -103,20 +107,23 @@ function cliOf(verb: Verb, {queue, group, named, flags}: Target, more: Cli['flag
   };
 }
 
-const [leave, take] = ['leave them to their consumers', 'take them, and void their receipts'];
-const heldField: Field = {name: 'held', label: 'Held messages', choices: [leave, take]};
-const whyField: Field = {name: 'why', label: 'Reason', hint: 'Empty: buried by an operator', maxLength: 255};
+const [leave, take] = ['skip them', 'include them and end their leases'];
+const heldField: Field = {name: 'held', label: 'Messages in flight', choices: [leave, take]};
+const whyField: Field = {name: 'why', label: 'Error text', hint: 'Optional', maxLength: 255};
 
-/** `after` runs when the act has ended, also by a failure. */
-export function actOnMessages(verb: Verb, target: Target, after: () => void): Action {
+/** `after` runs when the action has ended, also by a failure. */
+export function actOnMessages(verb: Verb, target: Target, after?: () => void): Action {
   const {act, title, button, text, done} = acts[verb];
   const progress = new Store(0);
-  const which = target.named ? plural(target.named.length, 'message') : 'all matches';
+  const [only, ...others] = target.named ?? [];
+  const which = !only ? 'all matching messages' : others.length > 0 ? plural(others.length + 1, 'message')
+    : `message ${only.partition > 0 ? `${only.partition}:` : ''}${only.address}`;
+  const leased = target.named?.some(m => m.state === MessageState.IN_FLIGHT) ?? verb !== 'redrive';
   return {
     title: `${title} ${which} in the group ${target.group}?`,
     text: <>{text} <DryRun target={target} act={act} progress={progress}/></>,
     button,
-    fields: verb === 'bury' ? [heldField, whyField] : [heldField],
+    fields: [...leased ? [heldField] : [], ...verb === 'bury' ? [whyField] : []],
     plan: value => {
       const [takeHeld, reason] = [value('held') === take, value('why')];
       return {

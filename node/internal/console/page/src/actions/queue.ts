@@ -21,20 +21,20 @@ const changeable = [
   choice('durability', 'durability', 'Durability', ['available', 'strict'],
     {hint: 'Strict refuses publishes without a second copy'}),
   choice('overflow', 'overflow', 'When full', ['reject', 'drop-oldest'], {rare, destroys}),
-  duration('ttlMs', 'ttl', 'Time to live', {rare, destroys, hint: 'Such as 12h; empty: none'}),
-  uint64('maxMessages', 'max-messages', 'Most messages', {rare, destroys, hint: 'In each partition; empty: no limit'}),
-  uint64('maxBytes', 'max-bytes', 'Most bytes', {rare, destroys, hint: 'In each partition; empty: the default'}),
-  uint32('maxBodyBytes', 'max-body-bytes', 'Largest body', {rare, hint: 'In bytes; empty: the default'}),
-  duration('maxDelayMs', 'max-delay', 'Longest delay', {rare, hint: 'Empty: the default'}),
-  duration('dedupMs', 'dedup-window', 'Remember dedup ids for', {rare, hint: 'Empty: the default'}),
-  duration('retainMs', 'retain-age', 'A log keeps for', {rare, destroys, hint: 'Empty: no limit'}),
-  uint64('retainBytes', 'retain-bytes', 'A log keeps bytes', {rare, destroys, hint: 'Empty: no limit'}),
-  uint64('retainMessages', 'retain-messages', 'A log keeps messages', {rare, destroys, hint: 'Empty: no limit'}),
+  duration('ttlMs', 'ttl', 'Time to live (TTL)', {rare, destroys, hint: 'Such as 12h; empty: none'}),
+  uint64('maxMessages', 'max-messages', 'Max messages', {rare, destroys, hint: 'In each partition; empty: no limit'}),
+  uint64('maxBytes', 'max-bytes', 'Max bytes', {rare, destroys, hint: 'In each partition; empty: the default'}),
+  uint32('maxBodyBytes', 'max-body-bytes', 'Max body size', {rare, hint: 'In bytes; empty: the default'}),
+  duration('maxDelayMs', 'max-delay', 'Maximum delay', {rare, hint: 'Empty: the default'}),
+  duration('dedupMs', 'dedup-window', 'Deduplication window', {rare, hint: 'Empty: the default'}),
+  duration('retainMs', 'retain-age', 'Log retention time', {rare, destroys, hint: 'Empty: no limit'}),
+  uint64('retainBytes', 'retain-bytes', 'Log retention bytes', {rare, destroys, hint: 'Empty: no limit'}),
+  uint64('retainMessages', 'retain-messages', 'Log retention count', {rare, destroys, hint: 'Empty: no limit'}),
   duration('keepUnmatchedMs', 'keep-unmatched', 'Keep unmatched messages for', {rare, destroys, hint: 'Empty: a day'}),
-  uint64('keepUnmatchedBytes', 'keep-unmatched-bytes', 'Keep unmatched bytes', {rare, destroys, hint: 'Empty: 64 MiB'}),
+  uint64('keepUnmatchedBytes', 'keep-unmatched-bytes', 'Max unmatched bytes', {rare, destroys, hint: 'Empty: 64 MiB'}),
 ];
 const atCreation = [
-  choice('ordering', 'ordering', 'Order', ['none', 'key'], {hint: 'Key: one message of a key at a time'}),
+  choice('ordering', 'ordering', 'Ordering', ['none', 'key'], {hint: 'Key: one message at a time for each key'}),
   ...changeable,
 ];
 const layout = [
@@ -67,7 +67,7 @@ export function createQueue(fleet: OverviewResponse): Action {
         run: async () => {
           const {created} = await api.queues.createQueue(request, of(queue));
           location.hash = queueHref(queue);
-          return `The queue ${queue.name} ${created ? 'was created' : 'exists already'}.`;
+          return `The queue ${queue.name} ${created ? 'was created' : 'already exists'}.`;
         },
       };
     },
@@ -98,8 +98,8 @@ export function configureQueue(queue: QueueRef, {options: before = create(QueueO
 export function pauseQueue(queue: QueueRef, pause: boolean): Action {
   return {
     title: `${pause ? 'Pause' : 'Resume'} deliveries of ${queue.name}?`,
-    text: pause ? 'No group gets a message until somebody resumes the queue. Publishes and acks go on.'
-      : 'The groups get messages again. A group that is paused by itself stays paused.',
+    text: pause ? 'No group gets a message until somebody resumes the queue. Publishes and acks continue.'
+      : 'The groups get messages again. A group that was paused separately stays paused.',
     button: pause ? 'Pause deliveries' : 'Resume deliveries',
     plan: () => ({
       cli: queueCli(pause ? 'pause' : 'resume', queue),
@@ -115,7 +115,7 @@ export function purgeQueue(queue: QueueRef): Action {
   const request = {queue: queue.name, all: true, operationId: operationId()}; // A second click removes nothing newer.
   return {
     title: `Purge ${queue.name}?`,
-    text: 'All groups lose all messages, also leased, delayed and dead ones. A backup is the only way back.',
+    text: 'All groups lose all messages, also leased, delayed and dead ones. This cannot be undone.',
     button: 'Purge all messages',
     plan: () => ({
       cli: queueCli('purge', queue, {all: true}),
@@ -131,7 +131,7 @@ export function purgeQueue(queue: QueueRef): Action {
 export function deleteQueue(queue: QueueRef): Action {
   return {
     title: `Delete ${queue.name}?`,
-    text: 'The queue is removed with all its messages and groups. A backup is the only way back.',
+    text: 'The queue is removed with all its messages and groups. This cannot be undone.',
     button: 'Delete the queue',
     plan: () => ({
       cli: queueCli('delete', queue),

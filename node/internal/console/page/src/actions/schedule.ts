@@ -12,10 +12,10 @@ import {parseHeader} from './send';
 const {choice, duration, text, uint32} = optionsOf<ScheduleSpec>();
 
 const options: Option<ScheduleSpec>[] = [
-  text('cron', 'cron', 'Cron', {hint: 'Such as 30 2 * * mon-fri, or @daily'}),
-  text('zone', 'zone', 'Zone', {hint: 'Such as Europe/Berlin. Empty: UTC'}),
-  duration('everyMs', 'every', 'Every', {hint: 'In place of Cron, such as 10m'}),
-  choice('missed', 'missed', 'Missed times', ['latest', 'all', 'none'], {hint: 'Which fire after an outage'}),
+  text('cron', 'cron', 'Cron expression', {hint: 'Such as 30 2 * * mon-fri, or @daily'}),
+  text('zone', 'zone', 'Time zone', {hint: 'Such as Europe/Berlin. Empty: UTC'}),
+  duration('everyMs', 'every', 'Every', {hint: 'Instead of cron, such as 10m'}),
+  choice('missed', 'missed', 'Missed runs', ['latest', 'all', 'none'], {hint: 'Which to publish after an outage'}),
   {
     name: 'body', label: 'Body', rows: 3, maxLength: 8192,
     get: from => decode(from.body) ?? '',
@@ -24,7 +24,7 @@ const options: Option<ScheduleSpec>[] = [
     },
   },
   uint32('priority', 'priority', 'Priority', {hint: '0 to 9, and 9 goes first', rare: true}),
-  duration('ttlMs', 'ttl', 'Time to live', {rare: true}),
+  duration('ttlMs', 'ttl', 'Time to live (TTL)', {rare: true}),
 ];
 
 const headerLines = (spec: ScheduleSpec) => spec.headers.map(h => `${h.name}=${decode(h.value) ?? ''}`);
@@ -56,13 +56,13 @@ export function putSchedule(queue: QueueRef, schedule?: Schedule): Action {
   const before = schedule?.spec ?? create(ScheduleSpecSchema);
   return {
     title: schedule ? `Change the schedule ${schedule.name}` : `Create a schedule of ${queue.name}`,
-    text: 'A schedule publishes one message at each of its times. New times count from now.',
+    text: 'Each scheduled run publishes one message. A new timing starts from now.',
     button: 'Save the schedule',
     fields: [
       ...schedule ? [] : [{name: 'name', label: 'Name', required: true}],
       ...fieldsOf(options, before).map(f => f.name === 'body' ? {...f, value: decode(before.body)} : f),
-      {name: 'skip', label: 'While the last is unfinished', choices: ['fire', 'skip'], rare: true,
-        value: before.skipIfPending ? 'skip' : 'fire'},
+      {name: 'skip', label: 'If the last run is unfinished', choices: ['publish', 'skip'], rare: true,
+        value: before.skipIfPending ? 'skip' : 'publish'},
       {name: 'headers', label: 'Headers', rows: 2, maxLength: 8192, hint: 'name=value on each line', rare: true,
         value: headerLines(before).join('\n')},
     ],
@@ -87,13 +87,13 @@ export function putSchedule(queue: QueueRef, schedule?: Schedule): Action {
 export function pauseSchedule(queue: QueueRef, name: string, pause: boolean): Action {
   return {
     title: `${pause ? 'Pause' : 'Resume'} the schedule ${name}?`,
-    text: pause ? 'The times of the pause never fire.' : 'The schedule counts from now.',
+    text: pause ? 'Scheduled runs are skipped until you resume it.' : 'Scheduled runs start again from now.',
     button: pause ? 'Pause the schedule' : 'Resume the schedule',
     plan: () => ({
       cli: scheduleCli(pause ? 'pause' : 'resume', queue, name),
       run: async () => {
         await api.schedules[pause ? 'pauseSchedule' : 'resumeSchedule']({queue: queue.name, name}, of(queue));
-        return `The schedule ${name} is ${pause ? 'paused' : 'no longer paused'}.`;
+        return `The schedule ${name} was ${pause ? 'paused' : 'resumed'}.`;
       },
     }),
   };
@@ -103,7 +103,7 @@ export function runSchedule(queue: QueueRef, name: string): Action {
   const request = {queue: queue.name, name, operationId: operationId()};
   return {
     title: `Run the schedule ${name} now?`,
-    text: 'This publishes the message once. The next times stay as they are.',
+    text: 'This publishes the message once. The scheduled runs stay as they are.',
     button: 'Run the schedule',
     plan: () => ({
       cli: scheduleCli('run', queue, name),
@@ -118,7 +118,7 @@ export function runSchedule(queue: QueueRef, name: string): Action {
 export function deleteSchedule(queue: QueueRef, name: string): Action {
   return {
     title: `Delete the schedule ${name} of ${queue.name}?`,
-    text: 'Nothing fires afterwards. The stored messages stay.',
+    text: 'No more runs follow. Messages that were already published stay.',
     button: 'Delete the schedule',
     plan: () => ({
       cli: scheduleCli('delete', queue, name),

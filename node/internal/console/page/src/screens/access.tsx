@@ -1,5 +1,3 @@
-import {useState} from 'preact/hooks';
-
 import type {QuotaUse, Tenant} from '../../gen/tierq/v1/access_pb';
 import {createToken, deleteTenant, putTenant, revokeToken} from '../actions/access';
 import {api, defaultTenant} from '../api';
@@ -7,7 +5,9 @@ import {may, useFleet} from '../fleet';
 import {bytes, list, num} from '../format';
 import {current, usePoll} from '../poll';
 import {Act} from '../ui/dialog';
-import {Bad, Command, Facts, Hint, joined, Loaded, Meter, Section, Time, Unit, Unknown, UserText} from '../ui/parts';
+import {
+  Bad, Command, Facts, Hint, joined, Loaded, Meter, NameFilter, Section, Time, Unit, Unknown, UserText,
+} from '../ui/parts';
 import {type Column, Table} from '../ui/table';
 
 function Use(p: {what: string; used: number | bigint; limit: number | bigint; format?: typeof num}) {
@@ -38,7 +38,7 @@ const quotas: Column<Tenant>[] = [
     cell: t => t.publishRate ? `at most ${num(t.publishRate)}` : <Unit>no limit</Unit>},
 ];
 
-const busiestHost = <Hint>Groups, leases and streams are those of the host on which the tenant has the most.</Hint>;
+const busiestHost = <Hint>Groups, leases and streams are counted per host. The busiest host is shown.</Hint>;
 
 function OwnQuotas({tenant}: {tenant: Tenant}) {
   return <Section title="Quotas">
@@ -83,16 +83,14 @@ const shownRows = 100;
 const More = ({of}: {of: unknown[]}) =>
   of.length > shownRows && <Hint>{num(of.length - shownRows)} more match. Narrow the filter to see them.</Hint>;
 
-function Everyone() {
-  const [search, setSearch] = useState('');
+function Everyone({search}: {search: string}) {
   const matches = (...texts: string[]) => texts.some(text => text.toLowerCase().includes(search.trim().toLowerCase()));
   const tenants = usePoll('tenants', o => api.access.listTenants({}, o), {everyMs: 5000});
   const tokens = usePoll('tokens', o => api.access.listTokens({}, o), {everyMs: 5000});
   const all = current(tenants)?.tenants;
   return <>
     <div class="bar-top">
-      <input id="find" type="search" aria-label="Filter tenants and tokens" placeholder="Part of a name"
-        maxLength={256} value={search} onInput={e => setSearch(e.currentTarget.value)}/>
+      <NameFilter label="Filter tenants and tokens" value={search}/>
     </div>
     <Section title="Tenants" acts={all && <Act kind="plain" action={() => putTenant(all)}>Create a tenant</Act>}>
       <Loaded poll={tenants}>{answer => {
@@ -122,13 +120,13 @@ function Everyone() {
   </>;
 }
 
-export function Access() {
+export function Access({params}: {params: URLSearchParams}) {
   const fleet = useFleet();
   const {tenant = '', roles = [], grants = [], tokenRequired = false} = fleet.caller ?? {};
   if (!may(fleet, 'operator')) {
     return <>
       <div class="say">
-        <h1>Your token acts for the tenant {tenant}.</h1>
+        <h1>Your token belongs to the tenant {tenant}.</h1>
         <p>
           The token {grants.length > 0 ? 'reaches only the queues of its grants'
             : `has the ${roles.length > 1 ? 'roles' : 'role'} ${list(roles)}`}.
@@ -141,12 +139,12 @@ export function Access() {
   }
   return <>
     <div class="say">
-      <h1>{tokenRequired ? 'Calls need a token. Yours is an operator’s.' : 'This fleet asks for no token.'}</h1>
+      <h1>{tokenRequired ? 'Calls need a token. Yours is an operator’s.' : 'This fleet needs no token.'}</h1>
       {!tokenRequired && <p>
-        Everybody who reaches the API is an operator. Tokens count once the hosts have <code>auth.required</code>.
+        Everybody who reaches the API is an operator. Set <code>auth.required</code> on the hosts to require tokens.
       </p>}
       <OwnTerms/>
     </div>
-    <Everyone/>
+    <Everyone search={params.get('find') ?? ''}/>
   </>;
 }

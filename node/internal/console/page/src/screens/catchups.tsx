@@ -26,12 +26,12 @@ const shownCatchUps = 50;
 export function CatchUps() {
   const poll = usePoll('catch-ups', o => api.checks.listCatchUps({}, o));
   return <Section title="Catch-up"><Loaded poll={poll}>{({catchUps, omitted}) => <>
-    <Table label="Replicas that catch up" rows={catchUps.slice(0, shownCatchUps)} id={c => `${c.shard}/${c.replicaId}`}
-      empty="No replica fetches its state." columns={[
+    <Table label="Replicas that are catching up" rows={catchUps.slice(0, shownCatchUps)} id={c => `${c.shard}/${c.replicaId}`}
+      empty="No replica is catching up." columns={[
         {title: 'Queue', class: 'name', cell: c => <Shard of={c}/>},
         {title: 'On', cell: c => <HostName id={c.host}/>},
         {title: 'Phase', class: 'text', cell: c => <>
-          {c.heal && 'heals: '}{c.phase.replace('_', ' ')}<Unit><Prose text={c.reason}/></Unit>
+          {c.heal && 'healing: '}{c.phase.replace('_', ' ')}<Unit><Prose text={c.reason}/></Unit>
         </>},
         {title: 'Fetched', class: 'whole', cell: c => <Fetched of={c}/>},
         {title: 'By source', class: 'text', cell: c => c.sources.map(s => <div>
@@ -44,14 +44,14 @@ export function CatchUps() {
 }
 
 export function Moves() {
-  return <Section title="Moves of replicas">
-    <Table label="Moves of replicas" rows={useFleet().moves} id={m => `${m.shard}/${m.replica}`}
+  return <Section title="Replica moves">
+    <Table label="Replica moves" rows={useFleet().moves} id={m => `${m.shard}/${m.replica}`}
       empty="No replica is being replaced." columns={[
         {title: 'Queue', class: 'name', cell: m => <Shard of={m}/>},
         {title: 'From', cell: m => m.fromHost > 0 && <HostName id={m.fromHost}/>},
         {title: 'To', cell: m => m.toHost ? <HostName id={m.toHost}/>
-          : m.step === 'blocked' ? <Warn>no host</Warn> : <Unit>no successor</Unit>},
-        {title: 'Why', cell: m => m.why},
+          : m.step === 'blocked' ? <Warn>no host</Warn> : <Unit>no replacement</Unit>},
+        {title: 'Reason', cell: m => m.why},
         {title: 'Step', class: 'text', cell: m => <>{m.step}<Unit><Prose text={m.reason}/></Unit></>},
       ]}/>
   </Section>;

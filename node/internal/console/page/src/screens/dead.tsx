@@ -3,25 +3,22 @@ import {useLayoutEffect, useState} from 'preact/hooks';
 import type {DeadReason} from '../../gen/tierq/v1/monitor_pb';
 import type {Group} from '../../gen/tierq/v1/tierq_pb';
 import {api, of, type QueueRef} from '../api';
-import {may, useFleet} from '../fleet';
 import {num, plural} from '../format';
+import {movedBy} from '../lists';
 import {current, usePoll} from '../poll';
 import {changed, replace} from '../route';
 import {encode} from '../text';
-import {Hint, Loaded, ProblemText, QueueLink, Section, Time, Unit, UserText} from '../ui/parts';
+import {Hint, Loaded, QueueLink, Section, Time, Unit, UserText} from '../ui/parts';
 import {RowButton, Table} from '../ui/table';
-import {Letters, MovedLetters, movedPoll, Reason} from './letters';
+import {Letters, MovedLetters, MovedProblems, Reason, useMoved} from './letters';
 import {QueuePicker} from './picker';
 import {useQueueStats} from './queue';
-import {Redrive, Redrives, useRedrives} from './redrive';
+import {Redrive, Redrives} from './redrive';
 
 const maxReasonBytes = 255;
 
 /** More reasons would push the actions, and the progress of a redrive, off the screen. */
 const firstReasons = 8;
-
-/** How many letters a group has ever moved to the dead-letter queue that it names. */
-const movedBy = (g: Group) => g.config?.deadLetterQueue ? g.exported : 0n;
 
 /** Adds up the reasons of two lists, the most frequent first. */
 function merged(lists: DeadReason[][]): DeadReason[] {
@@ -44,82 +41,72 @@ function Reasons({rows, reason, choose}: {rows: DeadReason[]; reason: string; ch
       <Reason text={r.reason}/></RowButton>
     : <Reason text=""/>;
   return <>
-    <Table label="Reasons" class="picks reasons" rows={all ? rows : rows.slice(0, firstReasons)} id={r => r.reason}
+    <Table label="Errors" class="picks reasons" rows={all ? rows : rows.slice(0, firstReasons)} id={r => r.reason}
       selected={reason ? rows.find(r => r.reason === reason) : undefined} empty="The group has no dead letters."
       columns={[
-        {title: 'Reason', class: 'text', cell: pick},
+        {title: 'Error', class: 'text', cell: pick},
         {title: 'Messages', class: 'n', cell: r => num(r.count)},
         {title: 'Attempts', class: 'n minor', cell: r => num(r.maxAttempts)},
         {title: 'First', class: 'whole minor', cell: r => <Time at={r.firstUnixMs}/>},
         {title: 'Last', class: 'whole', cell: r => <Time at={r.lastUnixMs}/>},
       ]}/>
     {rows.length > firstReasons && <button type="button" class="plain" onClick={() => setAll(!all)}>
-      {all ? 'Show fewer reasons' : `Show all ${num(rows.length)} reasons`}
+      {all ? 'Show fewer errors' : `Show all ${num(rows.length)} errors`}
     </button>}
   </>;
 }
 
-function GroupDead({queue, group}: {queue: QueueRef; group: Group}) {
-  const [reason, setReason] = useState('');
-  const tasks = useRedrives(queue, group.name);
+function GroupDead({queue, group, reason}: {queue: QueueRef; group: Group; reason: string}) {
+  const setReason = (to: string) => replace(changed({reason: to}));
   const version = `${group.dead} ${group.deadTotal}`;
-  const movedVersion = `${group.exported} ${tasks.map(t => `${t.id} ${t.state} ${t.redriven}`).join()}`;
   const request = {queue: queue.name, group: group.name};
   const poll = usePoll(request, o => api.monitor.listDeadReasons(request, of(queue, o)),
     {version, everyMs: group.dead > 10_000 ? 15_000 : 1000, timeoutMs: 15_000});
-  const named = group.config?.deadLetterQueue ?? '';
-  const inGroupOnly = !may(useFleet(), 'consume', {...queue, name: named}) && named !== '';
-  const from = inGroupOnly ? '' : named;
-  const there = usePoll([request, from, from && movedVersion],
-    async o => from ? await api.redrives.listMovedLetters({...request, count: true}, of(queue, o)) : undefined,
-    movedPoll);
-  const moved = current(there);
-  const someMoved = moved !== undefined && (moved.matched > 0 || moved.nextAddress > 0);
+  const there = useMoved(queue, group, true);
+  const {from, tasks, counted: moved, some: someMoved, forbidden: inGroupOnly} = there;
   const rows = merged([current(poll)?.reasons ?? [], moved?.reasons ?? []]);
   const selection = {queue, group: group.name, reason, inGroupOnly};
   // The fleet selects by the start of a reason, so a reason also takes the reasons that begin with it.
   const wider = reason ? rows.filter(r => r.reason !== reason && r.reason.startsWith(reason)) : [];
   const tooLong = encode(reason).length > maxReasonBytes;
   return <>
-    <Section title={<>Why they died in <QueueLink queue={queue}/><Unit>group {group.name}</Unit></>}>
+    <Section title={<>Errors in <QueueLink queue={queue}/><Unit>group {group.name}</Unit></>}>
       <Loaded poll={poll}>{({counted, incomplete}) => {
         const other = rows.reduce((n, r) => n - r.count, counted + (moved?.matched ?? 0n));
         return <>
           {from && !moved && rows.length === 0 ? !there.problem && <p class="hint loading">Loading…</p>
             : <Reasons rows={rows} reason={reason} choose={setReason}/>}
-          {other > 0 && <Hint>{plural(other, 'more has a rarer reason', 'more have rarer reasons')}.</Hint>}
+          {other > 0 && <Hint>{plural(other, 'more has a rarer error', 'more have rarer errors')}.</Hint>}
           {incomplete && <Hint>Only the first {num(counted)} of {num(group.dead)} dead letters are counted.</Hint>}
         </>;
       }}</Loaded>
-      {inGroupOnly && <Hint>Letters in the dead-letter queue are left out: they take the role consume there.</Hint>}
-      {someMoved && <Hint>
-        {plural(moved.matched, 'of these lies', 'of these lie')} in the dead-letter queue {from}.
+      {moved && someMoved && <Hint>
+        {plural(moved.matched, 'of these is', 'of these are')} in the dead-letter queue {from}.
         {moved.nextAddress > 0 && ' Only the first part of that queue is counted.'}
       </Hint>}
-      {there.problem && <p class="problem" role="alert">
-        The dead-letter queue {from} cannot be read now: <ProblemText problem={there.problem}/>
-      </p>}
+      <MovedProblems moved={there}/>
     </Section>
-    <Section title={reason ? <>Reasons that begin with “<UserText text={reason}/>”</> : 'All reasons'}
-      acts={reason && <button type="button" class="plain" onClick={() => setReason('')}>Take all reasons</button>}>
+    <Section title={<>Redrive or remove {reason ? <>by the error “<UserText text={reason}/>”</> : 'all of them'}</>}
+      acts={reason && <button type="button" class="plain" onClick={() => setReason('')}>Select all errors</button>}>
       <label class="field prefix">
-        <span>Reason begins with</span>
+        <span>Error begins with</span>
         <input name="reason" value={reason} autocomplete="off" autocapitalize="off" spellcheck={false}
           onInput={e => setReason(e.currentTarget.value)}/>
       </label>
-      {wider.length > 0 && <Hint>This includes {plural(wider.length, 'longer reason')} of the list.</Hint>}
-      {tooLong ? <p class="problem" role="alert">Reason: use at most {maxReasonBytes} bytes.</p>
+      {wider.length > 0 && <Hint>This includes {plural(wider.length, 'longer error')} of the list.</Hint>}
+      {tooLong ? <p class="problem" role="alert">Error begins with: use at most {maxReasonBytes} bytes.</p>
         : <Redrive selection={selection} inGroup={group.dead > 0} moved={someMoved}/>}
       <Redrives queue={queue} tasks={tasks}/>
     </Section>
     {!tooLong && <div key={reason}>
       {group.dead > 0 && <Letters selection={selection} group={group} version={version}/>}
-      {someMoved && from && <MovedLetters selection={selection} group={group} version={movedVersion} from={from}/>}
+      {someMoved && from && <MovedLetters selection={selection} group={group} version={there.version} from={from}/>}
     </div>}
   </>;
 }
 
-function QueueDead({queue, name}: {queue: QueueRef; name: string}) {
+function QueueDead({queue, params}: {queue: QueueRef; params: URLSearchParams}) {
+  const name = params.get('group') ?? '';
   const poll = useQueueStats(queue);
   const most = name ? undefined
     : poll.data?.groups.toSorted((a, b) => Number(b.dead - a.dead || movedBy(b) - movedBy(a)))[0]?.name;
@@ -130,16 +117,18 @@ function QueueDead({queue, name}: {queue: QueueRef; name: string}) {
     const group = groups.find(g => g.name === name);
     return <>
       {groups.length > 1 && <nav class="views" aria-label="Groups">{groups.map(g =>
-        <a href={changed({group: g.name})} aria-current={g === group || undefined}>
-          {g.name}<Unit>{movedBy(g) === 0n ? num(g.dead) : g.dead > 0 ? `${num(g.dead)} and moved` : 'moved'}</Unit>
+        <a href={changed({group: g.name, reason: ''})} aria-current={g === group || undefined}>
+          {g.name}<Unit>{movedBy(g) === 0n ? num(g.dead) : g.dead > 0 ? `${num(g.dead)} + DLQ` : 'DLQ'}</Unit>
         </a>)}
       </nav>}
-      {group ? <GroupDead key={name} queue={queue} group={group}/>
+      {group ? <GroupDead key={name} queue={queue} group={group} reason={params.get('reason') ?? ''}/>
         : !most && <p class="empty">No host reports such a group in <QueueLink queue={queue}/>.</p>}
     </>;
   }}</Loaded>;
 }
 
-export function Dead({queue, group}: {queue?: QueueRef; group: string}) {
-  return <QueuePicker kind="dead" queue={queue}>{open => <QueueDead queue={open} name={group}/>}</QueuePicker>;
+export function Dead({queue, params}: {queue?: QueueRef; params: URLSearchParams}) {
+  return <QueuePicker kind="dead" queue={queue} search={params.get('find') ?? ''}>
+    {open => <QueueDead queue={open} params={params}/>}
+  </QueuePicker>;
 }

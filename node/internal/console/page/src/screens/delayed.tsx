@@ -6,12 +6,12 @@ import {api, of, type QueueRef} from '../api';
 import {may, useFleet} from '../fleet';
 import {age, bytes} from '../format';
 import {usePoll} from '../poll';
+import {messagesOnAPage} from '../search';
 import {shownBodyBytes} from '../text';
 import {Act} from '../ui/dialog';
 import {addressColumn, Bytes, MessageDetail, messageId} from '../ui/message';
 import {Command, Hint, Loaded, QueueLink, Section, Time, Unit} from '../ui/parts';
 import {Pager, Table, useCursors} from '../ui/table';
-import {messagesOnAPage} from './browse';
 import {QueuePicker} from './picker';
 import {useQueueStats} from './queue';
 
@@ -40,18 +40,18 @@ function QueueDelayed({queue}: {queue: QueueRef}) {
   const [openId, setOpen] = useState('');
   const request = {queue: queue.name, after: cursors.at, limit: messagesOnAPage};
   const poll = usePoll(request, o => api.admin.listDelayed(request, of(queue, o)));
-  return <Section title={<>Delayed in <QueueLink queue={queue}/><Unit>the soonest first</Unit></>}>
+  return <Section title={<>Delayed in <QueueLink queue={queue}/><Unit>soonest first</Unit></>}>
     <Loaded poll={poll}>{({messages, next}) => {
       const open = messages.find(m => messageId(m) === openId) ?? messages[0];
       return <div class="cols even">
         <div>
           <Table label="Delayed messages" class="picks" rows={messages} id={messageId} selected={open}
-            empty={cursors.at ? 'No further message is delayed.' : 'No message is delayed.'} columns={[
+            empty={cursors.at ? 'No more messages are delayed.' : 'No message is delayed.'} columns={[
               addressColumn(open, setOpen, partitions),
               {title: 'Due', class: 'whole', cell: m => <Time at={m.visibleUnixMs}/>},
               {title: 'In', class: 'n', cell: m => m.visibleUnixMs > now ? age(m.visibleUnixMs - now) : 'is due'},
               {title: 'Key', class: 'clip minor', cell: m => <Bytes data={m.key}/>},
-              {title: 'Stored', class: 'n minor', cell: m => bytes(m.bytes)},
+              {title: 'Size', class: 'n minor', cell: m => bytes(m.bytes)},
             ]}/>
           <Pager back={cursors.back} next={next && (() => cursors.go(next))}/>
           <Command cli={{verb: 'delayed list', args: [queue.name], tenant: queue.tenant}}/>
@@ -62,6 +62,8 @@ function QueueDelayed({queue}: {queue: QueueRef}) {
   </Section>;
 }
 
-export function Delayed({queue}: {queue?: QueueRef}) {
-  return <QueuePicker kind="delayed" queue={queue}>{open => <QueueDelayed queue={open}/>}</QueuePicker>;
+export function Delayed({queue, params}: {queue?: QueueRef; params: URLSearchParams}) {
+  return <QueuePicker kind="delayed" queue={queue} search={params.get('find') ?? ''}>
+    {open => <QueueDelayed queue={open}/>}
+  </QueuePicker>;
 }

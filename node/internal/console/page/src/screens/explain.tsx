@@ -44,10 +44,10 @@ function Step({step}: {step: ExplainGroupResponse}) {
     <small>
       {step.key.length > 0 && <span>key <Bytes data={step.key}/></span>}
       {step.attempts > 0 && <span>failed attempts: {step.attempts}</span>}
-      {step.reason && <span>last failure: <UserText text={step.reason}/></span>}
-      {step.leaseConsumer && <span>held by <UserText text={step.leaseConsumer}/></span>}
+      {step.reason && <span>last error: <UserText text={step.reason}/></span>}
+      {step.leaseConsumer && <span>leased by <UserText text={step.leaseConsumer}/></span>}
       {step.notBeforeUnixMs > 0 && <span>not before <Time at={step.notBeforeUnixMs}/></span>}
-      {step.behind > 0 && <span>{step.behind} of the key behind it</span>}
+      {step.behind > 0 && <span>later messages with this key: {step.behind}</span>}
     </small>
   </li>;
 }
@@ -67,7 +67,7 @@ export function Explain(p: {queue: QueueRef; groups: Group[]; partitions: number
     setAnswer(asked);
     explain(p.queue, q).then(steps => answered({steps}), (error: unknown) => answered({problem: problemOf(error)}));
   };
-  return <Section title="Why does a message wait?">
+  return <Section title="Why is a message waiting?">
     <form class="ask" onSubmit={submit}>
       <select name="group" aria-label="Group" value={q.group} onInput={e => set({group: e.currentTarget.value})}>
         {p.groups.map(g => <option>{g.name}</option>)}
@@ -90,7 +90,7 @@ export function Explain(p: {queue: QueueRef; groups: Group[]; partitions: number
         <Hint>Asked at <Time at={answer.at}/>.</Hint>
       </>}
       {answer?.problem && <p class="problem"><ProblemText problem={answer.problem}/></p>}
-      {answer && !answer.steps && !answer.problem && <p class="hint loading">Asking…</p>}
+      {answer && !answer.steps && !answer.problem && <p class="hint loading">Loading…</p>}
     </div>
     {answer && <Command cli={answer.cli}/>}
   </Section>;

@@ -8,32 +8,30 @@ import {api, of, type QueueRef} from '../api';
 import {filterLines} from '../filter';
 import {may, useFleet} from '../fleet';
 import {age, num, plural} from '../format';
+import {atHome, isEstimate, lengthOf, listTitles, movedBy, partsOf} from '../lists';
 import {usePoll} from '../poll';
-import {queueHref} from '../route';
+import {listHref} from '../route';
 import {Act} from '../ui/dialog';
 import {Bad, Command, Hint, Loaded, Prose, Section, Unit, Unknown, UserText, Warn} from '../ui/parts';
-import {count, oldest} from '../ui/stats';
+import {DeadLink, linked, oldest} from '../ui/stats';
 import {Table} from '../ui/table';
 
-/** The group in each of its partitions. */
-export const partsOf = (g: Group): Group[] => g.partitions.length > 0 ? g.partitions : [g];
-
-function GroupState({group, report, atHome}: {group: Group; report: GetQueueStatsResponse; atHome: boolean}) {
-  if (report.stats?.state === QueueState.STOPPED) return <Bad>a partition stands still</Bad>;
+function GroupState({group, report}: {group: Group; report: GetQueueStatsResponse}) {
+  if (report.stats?.state === QueueState.STOPPED) return <Bad>a partition is unavailable</Bad>;
   const parked = partsOf(group).find(part => part.parked)?.parked;
   if (parked) return <Bad>dead letters wait for {parked.deadLetterQueue}: <Prose text={parked.text}/></Bad>;
   if (group.config?.paused) return <Warn>paused</Warn>;
   if (report.queue?.options?.paused) return <Warn>the queue is paused</Warn>;
-  if (!atHome) return <Warn>its home has not reported</Warn>;
-  if (group.account?.lookAheadFull) return <Warn>stuck messages hold up all others</Warn>;
+  if (!atHome(group, report)) return <Warn>its home host has not reported</Warn>;
+  if (group.account?.lookAheadFull) return <Warn>stuck messages block all others</Warn>;
   if (partsOf(group).some(part => part.inFlight > 0 && part.inFlight >= (part.config?.maxInFlight ?? 0))) {
     return <Warn>at its in-flight limit</Warn>;
   }
-  if (group.account?.throttled) return <>{num(group.account.throttled)} wait for a limit or a hold</>;
-  if (group.inFlight > 0) return <>consumers are at work</>;
-  if (group.waitingReceives > 0) return <>consumers ask for messages</>;
+  if (group.account?.throttled) return <>{num(group.account.throttled)} are throttled by a limit or a key on hold</>;
+  if (group.inFlight > 0) return <>consumers are working</>;
+  if (group.waitingReceives > 0) return <>consumers are waiting for messages</>;
   if (group.unfinished === 0n) return <>nothing to do</>;
-  return <>{group.account?.ready === 0n ? 'nothing is ready yet' : 'no consumer asks right now'}</>;
+  return <>{group.account?.ready === 0n ? 'nothing is ready yet' : 'no consumer is receiving'}</>;
 }
 
 /** The group's filter and limits, and its unfinished messages by priority. */
@@ -65,14 +63,14 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
   const fleet = useFleet();
   const [admin, unmatched] = [may(fleet, 'admin', queue), report.queue?.unmatched ?? 0n];
   const kept = (report.queue?.partitions ?? []).reduce((sum, partition) => sum + partition.unmatchedKept, 0n);
-  // A sum that lacks a partition or a home is not the group's figure.
   const whole = report.stats?.load !== undefined;
-  const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
-  const summed = (value?: bigint) => whole ? value : undefined;
-  const divided = (g: Group, state: 'ready' | 'blocked') => {
-    const n = atHome(g) ? g.account?.[state] : undefined;
-    return <>{n && g.account?.estimated ? 'about ' : ''}{count(n)}</>;
-  };
+  const listed = (list: string) => ({title: listTitles.get(list), class: 'n', cell: (g: Group) => {
+    const n = lengthOf(list, g, report);
+    if (n === 0n && list === 'backlog') return '0';
+    return <>{n && isEstimate(list, g) ? 'about ' : ''}{linked(n, listHref(queue, list, {group: g.name}))}</>;
+  }});
+  const moved = (g: Group) =>
+    report.stats?.deadLetterQueues.filter(name => movedBy(g) > 0 && name === g.config?.deadLetterQueue) ?? [];
   return <Section title="Groups" acts={<div class="acts">
     {may(fleet, 'consume', queue) && <Act kind="plain" action={() => tryFilter(queue)}>Try a filter</Act>}
     {admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}
@@ -81,18 +79,13 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
       empty={whole ? 'The queue has no group yet. The first receive creates the group $default.' : <Unknown/>}
       columns={[
         {title: 'Group', class: 'name', cell: g => g.name},
-        {title: 'Unfinished', class: 'n', cell: g => whole ? num(g.unfinished) : <Unknown/>},
-        {title: 'Ready', class: 'n', cell: g => divided(g, 'ready')},
-        {title: 'In flight', class: 'n', cell: g => count(atHome(g) ? g.inFlight : undefined)},
-        {title: 'Retrying', class: 'n', cell: g => count(summed(g.account?.retrying))},
-        {title: 'Delayed', class: 'n', cell: g => count(summed(g.account?.delayed))},
-        {title: 'Blocked', class: 'n', cell: g => divided(g, 'blocked')},
-        {title: 'Dead', class: 'n', cell: g => whole && g.dead
-          ? <a href={queueHref(queue, 'dead', {group: g.name})}>{num(g.dead)}</a> : count(summed(g.dead))},
-        {title: 'Oldest', class: 'n', cell: g => oldest(summed(g.oldestAgeMs))},
+        ...['backlog', 'ready', 'in-flight', 'retrying', 'delayed', 'blocked'].map(listed),
+        {title: 'Dead', class: 'n', cell: g => <DeadLink dead={lengthOf('dead', g, report)} moved={moved(g)}
+          href={listHref(queue, 'dead', {group: g.name})}/>},
+        {title: 'Oldest', class: 'n', cell: g => oldest(whole ? g.oldestAgeMs : undefined)},
         {title: 'State', class: 'text long',
           cell: g => <>
-            <GroupState group={g} report={report} atHome={atHome(g)}/><Dispatch group={g} whole={whole}/>
+            <GroupState group={g} report={report}/><Dispatch group={g} whole={whole}/>
           </>},
         admin && {title: 'Actions', class: 'n actions',
           cell: g => <GroupActions queue={queue} group={g} partitions={report.partitions.length}/>},
@@ -127,23 +120,24 @@ export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
   return <Section title="Consumers">
     <Loaded poll={poll}>{rows => <>
       <Table label="Consumers" rows={rows.slice(0, shownConsumers)} id={r => `${r.group}/${r.consumer.name}`}
-        empty="No home reports a consumer that holds a message." columns={[
+        empty="No consumer has a message in flight." columns={[
           {title: 'Consumer', class: 'text', cell: ({consumer: c}) => <>
             {c.name ? <UserText text={c.name}/> : <Unit>without a name</Unit>}{c.active && <Unit>active</Unit>}
           </>},
           {title: 'Group', class: 'text minor', cell: r => r.group},
-          {title: 'Holds', class: 'n', cell: r => num(r.consumer.inFlight)},
-          {title: 'Oldest held for', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="heldMs"/>},
-          {title: 'Its lease ends in', class: 'n minor', cell: r => <OldestLease consumer={r.consumer} of="leftMs"/>},
+          {title: 'In flight', class: 'n', cell: ({group, consumer: c}) =>
+            linked(c.inFlight, listHref(queue, 'in-flight', {group, consumer: c.name}))},
+          {title: 'Oldest lease', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="heldMs"/>},
+          {title: 'Ends in', class: 'n minor', cell: r => <OldestLease consumer={r.consumer} of="leftMs"/>},
           admin && {title: 'Actions', class: 'n', cell: ({group, consumer: c}) =>
             (c.name ? c.inFlight : c.messages.length) > 0 &&
               <Act kind="plain" action={() => releaseConsumer(queue, group, c)}>Release</Act>},
         ]}/>
       {busy[0] && (rows.length > shownConsumers || busy.length > askedGroups) && <>
-        <Hint>These hold the most. This command lists all consumers of a group:</Hint>
+        <Hint>These are the busiest consumers. This command lists all consumers of a group:</Hint>
         <Command cli={{verb: 'group consumers', args: [queue.name, busy[0].name], tenant: queue.tenant}}/>
       </>}
     </>}</Loaded>
-    {waiting > 0 && <Hint>Receives that wait for a message: {num(waiting)}.</Hint>}
+    {waiting > 0 && <Hint>Receive calls that are waiting for a message: {num(waiting)}.</Hint>}
   </Section>;
 }

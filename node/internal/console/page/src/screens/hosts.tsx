@@ -20,7 +20,7 @@ function HostState({stats: {host, member, reported, unreported}, why}: {stats: H
   if (!host || !runs(host)) return <><Bad>silent{since}</Bad>{state}</>;
   const mute = !reported && host.health !== 'stalled';
   return <>up{state}<Health host={host} why={why}/>{cutPorts(host).map(({port, from}) => <span key={port}>
-    , <Bad>{port} port cut</Bad>{why && <Unit>(from host {list(from.map(String))})</Unit>}
+    , <Bad>{port} port unreachable</Bad>{why && <Unit>(from host {list(from.map(String))})</Unit>}
   </span>)}<Links host={host} why={why}/>
   {mute && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}<Return host={host}/></>;
 }
@@ -45,7 +45,7 @@ function Links({host: {peerRelays, raftSlowWith}, why}: {host: Host; why: boolea
 function Return({host: {coldBehind, coldComparing}}: {host: Host}) {
   const soFar = coldComparing && ' so far';
   if (coldBehind > 0) return <>, <Warn>{plural(coldBehind, 'cold replica')} behind{soFar}</Warn></>;
-  return coldComparing ? <>, <Warn>compares cold replicas</Warn></> : null;
+  return coldComparing ? <>, <Warn>comparing cold replicas</Warn></> : null;
 }
 
 function disk(r: HostReading): ComponentChildren {
@@ -74,16 +74,16 @@ export function HostTable({brief}: {brief?: boolean}) {
   return <Table label="Hosts" rows={fleet.hosts} id={h => h.host?.id ?? 0} columns={[
     {title: 'Host', class: 'whole', cell: ({host}) => <>Host {host?.id}<Unit>{host?.role}</Unit></>},
     {title: 'State', class: 'text', cell: h => <HostState stats={h} why={!brief}/>},
-    !brief && {title: 'Domain', class: 'text minor', cell: h => h.host?.domain},
+    !brief && {title: 'Failure domain', class: 'text minor', cell: h => h.host?.domain},
     !brief && {title: 'API', class: 'whole minor', cell: h => h.host?.api},
     full && {title: 'Replicas', class: 'n minor', cell: ({member: m}) =>
       m && <>{num(m.replicas)}{m.retiredReplicas > 0 && <Unit>({num(m.retiredReplicas)} retired)</Unit>}</>},
-    operator && {title: 'Leads', class: 'n minor', cell: ({host, member}) =>
+    operator && {title: 'Leaders', class: 'n minor', cell: ({host, member}) =>
       host?.role === 'witness' ? '' : host?.alive && member ? num(member.leaders) : <Unknown/>},
     operator && {title: 'Disk free', class: 'n', cell: read(disk)},
     operator && {title: 'Disk sync', class: 'n', cell: read(sync)},
-    operator && {title: 'Clock', class: 'n', cell: clockOffset},
-    full && {title: 'Up for', class: 'n', cell: read(r => age(r.uptimeMs))},
+    operator && {title: 'Clock offset', class: 'n', cell: clockOffset},
+    full && {title: 'Uptime', class: 'n', cell: read(r => age(r.uptimeMs))},
     full && {title: 'Version', class: 'text', cell: read(r => r.version)},
   ]}/>;
 }
@@ -119,7 +119,8 @@ export function Hosts() {
     </div>
     <section>
       <HostTable/>
-      <Hint>{operator ? `Clock is how far a host is ahead of host ${fleet.host}. Disk sync is the log’s recent mean.`
+      <Hint>{operator
+        ? `Clock offsets are relative to host ${fleet.host}. Disk sync is the recent mean time of an fsync.`
         : 'Only an operator sees disks, clocks and catch-ups.'}</Hint>
     </section>
     {operator && <><Repairs/><FleetLayout/><CatchUps/><Quarantine/><Moves/></>}

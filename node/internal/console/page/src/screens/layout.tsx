@@ -9,7 +9,7 @@ import {Table} from '../ui/table';
 export function FleetLayout() {
   const {newReplicas: replicas, newWitnesses: witnesses, partitionsChanging: left} = useFleet();
   const acts = <>
-    {left > 0 && <Act action={() => cancelLayout()}>Take the change back</Act>}
+    {left > 0 && <Act action={() => cancelLayout()}>Cancel the change</Act>}
     <Act action={() => changeLayout(undefined, {replicas, witnesses})}>Change all queues</Act>
   </>;
   return <Section title="Layout" acts={acts}>
@@ -24,7 +24,7 @@ function RepairState({of: {state, inMs}}: {of: HostRepair}) {
   switch (state) {
     case 'scheduled': return <Warn>begins in {age(inMs)}, unless the host returns</Warn>;
     case 'paused': return <>paused for {age(inMs)}</>;
-    case 'repairing': return <Warn>under way</Warn>;
+    case 'repairing': return <Warn>in progress</Warn>;
     case 'blocked': return <Bad>blocked</Bad>;
     default: return <>{state}</>;
   }
@@ -39,12 +39,12 @@ export function Repairs() {
         {title: 'Host', cell: r => <HostName id={r.host}/>},
         {title: 'Repair', class: 'text', cell: r => <>
           <RepairState of={r}/><Unit><Prose text={r.reason}/></Unit>
-          {r.state === 'paused' && <> <Act action={() => resumeRepair(r.host)}>End the pause</Act></>}
+          {r.state === 'paused' && <> <Act action={() => resumeRepair(r.host)}>Resume the repair</Act></>}
         </>},
         {title: 'Replicas left', class: 'n', cell: r => num(r.replicas)},
       ]}/>}
     <Hint>{repairAfterMs > 0
-      ? `The fleet makes the replicas of a host anew on other hosts once it has been silent for ${age(repairAfterMs)}.`
-      : 'A silent host keeps its replicas. With repair_after in the hosts’ files, the fleet makes them anew.'}</Hint>
+      ? `The fleet rebuilds a host’s replicas on other hosts once the host has been silent for ${age(repairAfterMs)}.`
+      : 'Automatic repair is off. Set repair_after on the hosts to rebuild a silent host’s replicas.'}</Hint>
   </Section>;
 }

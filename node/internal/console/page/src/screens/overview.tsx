@@ -1,16 +1,19 @@
-import type {NextLoss} from '../../gen/tierq/v1/monitor_pb';
+import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
+import {api} from '../api';
 import {may, useFleet} from '../fleet';
 import {list, num, plural} from '../format';
 import {runs} from '../health';
-import {href} from '../route';
+import {usePoll} from '../poll';
+import {href, listHref} from '../route';
 import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
 import {Cards, Examples, headingOf} from '../ui/findings';
 import {History} from '../ui/history';
-import {Hint, Section, Unit, Warn} from '../ui/parts';
+import {Hint, Loaded, QueueLink, Section, Unit, Warn} from '../ui/parts';
+import {DeadCount, linked} from '../ui/stats';
 import {Table} from '../ui/table';
-import {LatestEvents} from './events';
+import {ImportantEvents} from './events';
 import {HostTable} from './hosts';
 
 function Needs() {
@@ -20,21 +23,37 @@ function Needs() {
     <Cards cards={cards}/>
     {concerned > cards.filter(card => card.queue).length
       ? <Hint>
-        <a href={href('queues', {view: 'concerns'})}>{plural(concerned, 'queue needs', 'queues need')} a look</a>
+        <a href={href('queues', {view: 'concerns'})}>{plural(concerned, 'queue needs', 'queues need')} attention</a>
       </Hint>
-      : cards.length === 0 && <p class="empty">The checks find nothing, and no queue needs a look.</p>}
+      : cards.length === 0 && <p class="empty">All checks pass, and no queue needs attention.</p>}
   </Section>;
+}
+
+function Failing() {
+  const request = {allTenants: true, view: QueueView.FAILING, sort: 'retrying', descending: true, limit: 8};
+  const poll = usePoll('failing', o => api.monitor.listQueueStats(request, o), {everyMs: 3000});
+  return <Section title="Failing messages"><Loaded poll={poll}>{({queues, matched, withoutLoad}) => <>
+    <Table label="Failing messages" rows={queues} id={q => `${q.tenant}/${q.name}`}
+      empty={`No message is retrying or dead${withoutLoad > 0 ? ' in the queues that report' : ''}.`} columns={[
+        {title: 'Queue', class: 'name', cell: q => <QueueLink queue={q}/>},
+        {title: 'Backlog', class: 'n', cell: q => linked(q.load?.waiting, listHref(q, 'backlog'))},
+        {title: 'Retrying', class: 'n', cell: q => linked(q.load?.retrying, listHref(q, 'failed'))},
+        {title: 'Dead', class: 'n', cell: q => <DeadCount queue={q}/>},
+      ]}/>
+    {matched > queues.length &&
+      <Hint><a href={href('queues', {view: 'failing'})}>All {num(matched)} queues with failing messages</a></Hint>}
+  </>}</Loaded></Section>;
 }
 
 function Loss({loss}: {loss: NextLoss}) {
   const {total = 1, stopped = 0, unknown = 0} = useFleet().queues ?? {};
   const harmed = loss.stopped + loss.readOnly;
   if (harmed === 0 && unknown > 0) return <Warn>not known for {plural(unknown, 'queue')}</Warn>;
-  if (harmed === 0 && stopped > 0) return <>none beside the {plural(stopped, 'that stands', 'that stand')} still</>;
+  if (harmed === 0 && stopped > 0) return <>none beside the {num(stopped)} already unavailable</>;
   if (harmed === 0) return <>none</>;
   return <details>
     <summary>
-      <span>{[loss.stopped > 0 && plural(loss.stopped, 'stands still', 'stand still'),
+      <span>{[loss.stopped > 0 && `${num(loss.stopped)} unavailable`,
         loss.readOnly > 0 && `${num(loss.readOnly)} read-only`].filter(Boolean).join(', ')}</span>
       <span class="track"><span class="bar" style={{inlineSize: `${harmed / total * 100}%`}}/></span>
     </summary>
@@ -52,7 +71,7 @@ function NextLosses() {
         <a href="#/hosts">Host {l.host}</a>
         {hosts.some(({host}) => host?.id === l.host && host.role === 'witness') && <Unit>witness</Unit>}
       </>},
-      {title: 'Queues that stop', cell: l => <Loss loss={l}/>},
+      {title: 'Queues affected', cell: l => <Loss loss={l}/>},
     ]}/>
     {needed.length > 0 && <Hint>Leave {needed.length > 1 ? 'hosts' : 'host'} {list(needed)} running.</Hint>}
   </Section>;
@@ -66,11 +85,11 @@ export function Overview() {
       {!fleet.queues?.total && may(fleet, 'admin') &&
         <div class="acts"><Act kind="main" action={() => createQueue(fleet)}>Create a queue</Act></div>}
     </div>
-    <div class="cols"><Needs/><NextLosses/></div>
+    <div class="cols"><div><Needs/><Failing/></div><NextLosses/></div>
     <History/>
     <div class="cols">
       <Section title="Hosts"><HostTable brief/></Section>
-      {may(fleet, 'operator') && <Section title="Lately"><LatestEvents/></Section>}
+      {may(fleet, 'operator') && <Section title="Recent events"><ImportantEvents/></Section>}
     </div>
   </>;
 }

@@ -1,13 +1,16 @@
 import type {CheckStatusResponse} from '../../gen/tierq/v1/check_pb';
 import {type GetQueueStatsResponse, QueueState} from '../../gen/tierq/v1/monitor_pb';
 import type {Group, Partition, Replica} from '../../gen/tierq/v1/tierq_pb';
+import {cancelLayout, changeLayout} from '../actions/layout';
 import type {QueueRef} from '../api';
 import {may, useFleet} from '../fleet';
 import {num} from '../format';
+import {partsOf} from '../lists';
+import {listHref} from '../route';
+import {Act} from '../ui/dialog';
 import {Bad, Command, Hint, HostName, joined, Section, Time, Unit, Unknown, Warn} from '../ui/parts';
-import {State} from '../ui/stats';
+import {linked, State} from '../ui/stats';
 import {Table} from '../ui/table';
-import {partsOf} from './groups';
 
 function Copy({replica, check}: {replica: Replica; check?: CheckStatusResponse}) {
   const standing = check?.replicas.find(r => r.replicaId === replica.replicaId);
@@ -15,7 +18,7 @@ function Copy({replica, check}: {replica: Replica; check?: CheckStatusResponse})
     <HostName id={replica.host}/>
     {replica.role !== 'full' && <Unit>{replica.role}</Unit>}
     {standing && standing.standing !== 'ok' && <> <Bad>{standing.standing}</Bad></>}
-    {standing?.catchUp && <> <Warn>catches up</Warn></>}
+    {standing?.catchUp && <> <Warn>catching up</Warn></>}
   </>;
 }
 
@@ -48,19 +51,25 @@ export function Partitions({queue, report}: {queue: QueueRef; report: GetQueueSt
   const fleet = useFleet();
   const statsOf = (p: Partition) => report.partitions.find(s => s.number === p.number);
   const waiting = (p: Partition) => statsOf(p)?.load?.waiting;
-  return <Section title="Partitions">
+  const info = report.queue;
+  return <Section title="Partitions and replicas" acts={info && may(fleet, 'admin', queue) && <div class="acts">
+    {info.partitionsChanging > 0 && <Act kind="plain" action={() => cancelLayout(queue)}>Cancel the change</Act>}
+    <Act kind="plain" action={() => changeLayout(queue, info)}>Change the layout</Act>
+  </div>}>
     <Table label="Partitions" rows={report.queue?.partitions ?? []} id={p => p.number} columns={[
-      {title: 'No.', cell: p => p.number},
+      {title: 'Partition', cell: p => p.number},
       {title: 'State', class: 'whole',
         cell: p => <State state={statsOf(p)?.state ?? QueueState.UNKNOWN} copies={p.dataCopies} cold={p.cold}/>},
       {title: 'Leader', cell: p => p.leaderHost ? <HostName id={p.leaderHost}/> : <Bad>none</Bad>},
       {title: 'Replicas', class: 'whole',
         cell: p => joined(p.replicas.map(r => <Copy replica={r} check={statsOf(p)?.check}/>))},
-      {title: 'Homes of groups', class: 'text', cell: p => <Homes groups={report.groups} partition={p.number}/>},
+      {title: 'Group homes', class: 'text', cell: p => <Homes groups={report.groups} partition={p.number}/>},
       may(fleet, 'admin', queue) &&
         {title: 'Last comparison', class: 'whole', cell: p => <Comparison check={statsOf(p)?.check}/>},
-      {title: 'Backlog', class: 'n', cell: p => waiting(p) === undefined ? <Unknown/> : num(waiting(p) ?? 0)},
+      {title: 'Backlog', class: 'n', cell: p => waiting(p) === 0n ? '0'
+        : linked(waiting(p), listHref(queue, 'backlog', {from: `${p.number}:1`}))},
     ]}/>
+    <Hint>A group’s home is the host that delivers the group’s messages of that partition.</Hint>
     {report.queue?.partitions.some(p => p.cold) &&
       <Hint>A cold partition is idle, and stopped on all hosts. Its next use starts it within milliseconds.</Hint>}
     {may(fleet, 'operator') && <details>

@@ -17,10 +17,11 @@ const shownMs = 3_600_000n;
 const isActive = (t: Task) => t.state < RedriveState.COMPLETED;
 
 /** The running redrives of a group, or else its last one if that is recent, whoever began them. */
-export function useRedrives(queue: QueueRef, group: string): Task[] {
+export function useRedrives(queue: QueueRef, group?: string): Task[] {
   const {nowUnixMs} = useFleet();
   const [everyMs, setPause] = useState(2000);
   const poll = usePoll([queue, group], async o => {
+    if (!group) return [];
     const {redrives} = await api.redrives.listRedrives({queue: queue.name}, of(queue, o));
     setPause(redrives.some(isActive) ? 500 : 2000);
     return redrives.filter(t => t.group === group);
@@ -30,7 +31,7 @@ export function useRedrives(queue: QueueRef, group: string): Task[] {
 }
 
 const stateWords: Partial<Record<RedriveState, string>> = {
-  [RedriveState.RUNNING]: 'The redrive goes on if you leave this page.',
+  [RedriveState.RUNNING]: 'The redrive continues if you leave this page.',
   [RedriveState.CANCELLING]: 'Stopping…',
   [RedriveState.CANCELLED]: 'Stopped.',
 };
@@ -38,21 +39,21 @@ const stateWords: Partial<Record<RedriveState, string>> = {
 function TaskProgress({queue, task: t}: {queue: QueueRef; task: Task}) {
   const admin = may(useFleet(), 'admin', queue);
   const reason = t.letters?.reasonPrefix;
-  const counts = t.total === undefined ? isActive(t) && 'Counting the letters.'
-    : `${num(t.redriven)} of ${num(t.total)} sent again.`;
+  const counts = t.total === undefined ? isActive(t) && 'Counting the dead letters.'
+    : `${num(t.redriven)} of ${num(t.total)} redriven.`;
   return <div class="task">
-    <progress max={Math.max(1, Number(t.total ?? 0))} value={Number(t.redriven + t.skipped)} aria-label="Sent again"/>
+    <progress max={Math.max(1, Number(t.total ?? 0))} value={Number(t.redriven + t.skipped)} aria-label="Redriven"/>
     <div class="acts">
       <p>
         {counts}
         {t.skipped > 0 && ` ${num(t.skipped)} skipped: gone, too large, or on the way to the dead-letter queue.`}
         {' '}{stateWords[t.state]}
-        <Unit>Begun <Time at={t.startedUnixMs}/>{reason && <> for “<UserText text={reason}/>”</>}.</Unit>
+        <Unit>Started <Time at={t.startedUnixMs}/>{reason && <> for “<UserText text={reason}/>”</>}.</Unit>
       </p>
       {admin && t.state === RedriveState.RUNNING && <Act action={() => cancelRedrive(queue, t.id)}>Stop</Act>}
     </div>
     {t.problem && <p class="problem">
-      {isActive(t) ? 'It waits' : 'It has failed'}: <Prose text={t.problem.text}/><Unit>({t.problem.name})</Unit>
+      {isActive(t) ? 'The redrive is waiting' : 'The redrive failed'}: <Prose text={t.problem.text}/><Unit>({t.problem.name})</Unit>
     </p>}
   </div>;
 }
@@ -98,28 +99,28 @@ function Start({selection, inGroup, moved}: Props) {
   return <>
     <div class="acts">
       <label>At most <input name="rate" type="number" min={1} max={maxRate} value={rateText}
-        onInput={e => setRateText(e.currentTarget.value)}/> a second</label>
+        onInput={e => setRateText(e.currentTarget.value)}/> per second</label>
       <button type="button" class="main" disabled={!valid} aria-busy={work.running}
-        onClick={() => void run(false)}>Send again</button>
+        onClick={() => void run(false)}>Redrive</button>
       <button type="button" disabled={!valid} onClick={() => void run(true)}>Dry run</button>
-      {(inGroup || !moved) && <Act kind="danger" action={() => purgeDead(selection)}>Remove for good</Act>}
+      {(inGroup || !moved) && <Act kind="danger" action={() => purgeDead(selection)}>Remove permanently</Act>}
     </div>
     <div role="status">
       {matched !== undefined && <p>
-        {plural(matched, 'dead letter')} would be sent again
+        {plural(matched, 'dead letter')} would be redriven
         {matched > rate && rate > 0 && `, in about ${age(matched / rate * 1000)}`}. Nothing was changed.
       </p>}
       {problem && <p class="problem"><Failure problem={problem}/></p>}
     </div>
     {valid ? <Command cli={deadCli('redrive', selection, {rate})}/>
       : <p class="problem" role="alert">Rate: use a whole number from 1 to {num(maxRate)}.</p>}
-    <Hint>Messages that are sent again go back to this group alone, and begin again at attempt 1.</Hint>
+    <Hint>A redrive delivers the messages again, to this group only. They start again at attempt 1.</Hint>
   </>;
 }
 
 export function Redrive(props: Props) {
   return may(useFleet(), 'admin', props.selection.queue) ? <div class="redrive"><Start {...props}/></div>
-    : <Hint>A redrive takes a token with the role admin.</Hint>;
+    : <Hint>A redrive needs a token with the role admin.</Hint>;
 }
 
 export function Redrives({queue, tasks}: {queue: QueueRef; tasks: Task[]}) {

@@ -5,27 +5,33 @@ import {may, useFleet} from '../fleet';
 import {num} from '../format';
 import {durationText} from '../parse';
 import {usePoll} from '../poll';
+import {queueHref} from '../route';
 import {zone} from '../settings';
 import {Act} from '../ui/dialog';
-import {Bad, Command, Loaded, Prose, Section, Time, Unit, UserText, Warn} from '../ui/parts';
+import {Bad, Command, Loaded, Prose, QueueName, Section, Time, Unit, UserText, Warn} from '../ui/parts';
 import {Pager, Table, useCursors} from '../ui/table';
 
-const schedulesOnAPage = 20;
+export const schedulesOnAPage = 20;
 
-function When({schedule: {spec}}: {schedule: Schedule}) {
+export interface Scheduled {
+  queue: QueueRef;
+  schedule: Schedule;
+}
+
+function When({schedule: {spec}}: Scheduled) {
   if (!spec?.cron) return <>every {durationText(spec?.everyMs ?? 0n)}</>;
   return <><code><UserText text={spec.cron}/></code><Unit>{spec.zone || 'UTC'}</Unit></>;
 }
 
-function State({schedule: {spec, ahead, refusal}}: {schedule: Schedule}) {
+function State({schedule: {spec, ahead, refusal}}: Scheduled) {
   if (spec?.paused) return <Warn>paused</Warn>;
-  if (ahead) return <Bad>a wrong clock has moved it ahead: resume it</Bad>;
+  if (ahead) return <Bad>stopped by a wrong clock: resume it</Bad>;
   if (!refusal) return <>active</>;
-  if (refusal.sinceUnixMs > 0) return <Bad>refused: <Prose text={refusal.text}/></Bad>;
-  return <>active<small class="line">Refused at <Time at={refusal.unixMs}/>: {refusal.name}</small></>;
+  if (refusal.sinceUnixMs > 0) return <Bad>publish refused: <Prose text={refusal.text}/></Bad>;
+  return <>active<small class="line">A run was refused at <Time at={refusal.unixMs}/>: {refusal.name}</small></>;
 }
 
-function Actions({queue, schedule}: {queue: QueueRef; schedule: Schedule}) {
+function Actions({queue, schedule}: Scheduled) {
   const {name, spec, ahead} = schedule;
   const runs = !spec?.paused && !ahead;
   return <>
@@ -36,24 +42,37 @@ function Actions({queue, schedule}: {queue: QueueRef; schedule: Schedule}) {
   </>;
 }
 
-export function Schedules({queue}: {queue: QueueRef}) {
+export function ScheduleTable({rows, empty, withQueue}: {rows: Scheduled[]; empty: string; withQueue?: boolean}) {
+  const fleet = useFleet();
+  const admin = (r: Scheduled) => may(fleet, 'admin', r.queue);
+  return <Table label="Schedules" class="cards" rows={rows} empty={empty}
+    id={({queue, schedule}) => `${queue.tenant}/${queue.name}/${schedule.name}`} columns={[
+      {title: 'Schedule', class: 'name', cell: r => r.schedule.name},
+      withQueue === true && {title: 'Queue', class: 'text', cell: ({queue}) =>
+        <a href={queueHref(queue, 'queues', {tab: 'schedules'})}><QueueName queue={queue}/></a>},
+      {title: 'When', class: 'text long', cell: r => <When {...r}/>},
+      {title: `Next run (${zone.value ? 'your zone' : 'UTC'})`, class: 'whole next',
+        cell: ({schedule: {nextUnixMs: [at]}}) => at !== undefined && <Time at={at}/>},
+      {title: 'Last run', class: 'whole minor', cell: ({schedule: s}) => s.lastUnixMs > 0 && <Time at={s.lastUnixMs}/>},
+      {title: 'Runs', class: 'n minor', cell: r => num(r.schedule.fired)},
+      {title: 'Skipped', class: 'n minor', cell: r => num(r.schedule.skipped)},
+      {title: 'State', class: 'text', cell: r => <State {...r}/>},
+      rows.some(admin) && {title: 'Actions', class: 'n actions', cell: r => admin(r) && <Actions {...r}/>},
+    ]}/>;
+}
+
+export function QueueSchedules({queue, count}: {queue: QueueRef; count?: bigint}) {
   const admin = may(useFleet(), 'admin', queue);
   const cursors = useCursors<string>();
   const request = {queue: queue.name, after: cursors.at, limit: schedulesOnAPage};
-  const poll = usePoll(request, o => api.schedules.listSchedules(request, of(queue, o)));
-  const nextTitle = zone.value ? 'Next, in your zone' : 'Next, in UTC';
-  return <Section title="Schedules">
+  const poll = usePoll(request, o => api.schedules.listSchedules(request, of(queue, o)),
+    {version: count === 0n ? 'none' : undefined});
+  return <Section title="Schedules"
+    acts={admin && <Act kind="plain" action={() => putSchedule(queue)}>Create a schedule</Act>}>
     <Loaded poll={poll}>{({schedules, nextAfter}) => <>
-      <Table label="Schedules" rows={schedules} id={s => s.name} empty="The queue has no further schedule." columns={[
-        {title: 'Schedule', class: 'name', cell: s => s.name},
-        {title: 'When', class: 'text long', cell: s => <When schedule={s}/>},
-        {title: nextTitle, class: 'whole', cell: ({nextUnixMs: [at]}) => at !== undefined && <Time at={at}/>},
-        {title: 'Last', class: 'whole minor', cell: s => s.lastUnixMs > 0 && <Time at={s.lastUnixMs}/>},
-        {title: 'Fired', class: 'n minor', cell: s => num(s.fired)},
-        {title: 'Skipped', class: 'n minor', cell: s => num(s.skipped)},
-        {title: 'State', class: 'text long', cell: s => <State schedule={s}/>},
-        admin && {title: 'Actions', class: 'n actions', cell: s => <Actions queue={queue} schedule={s}/>},
-      ]}/>
+      <ScheduleTable rows={schedules.map(schedule => ({queue, schedule}))}
+        empty={cursors.at ? 'The queue has no more schedules.'
+          : 'The queue has no schedule. A schedule publishes a message by a cron expression or at an interval.'}/>
       <Pager back={cursors.back} next={nextAfter ? () => cursors.go(nextAfter) : undefined}/>
       <Command cli={{verb: 'schedule list', args: [queue.name], tenant: queue.tenant}}/>
     </>}</Loaded>

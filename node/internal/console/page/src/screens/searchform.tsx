@@ -1,73 +1,53 @@
-import {useState} from 'preact/hooks';
+import {useLayoutEffect, useState} from 'preact/hooks';
 
-import {problemOf} from '../api';
-import {useFleet} from '../fleet';
-import {type Search, searchOf, states, type Typed} from '../search';
+import {refreshAll} from '../poll';
+import {changed} from '../route';
+import {type Typed, typedOf} from '../search';
 
-/** Takes the user from the top of a queue's screen to the form. */
-export function FindButton() {
-  const focus = () => {
-    document.querySelector('form.search')?.scrollIntoView();
-    document.querySelector<HTMLElement>('form.search input')?.focus();
-  };
-  return <button type="button" onClick={focus}>Find a message</button>;
-}
-
-interface Props {
-  groups: string[];
-  active: boolean;
-  /** Gets nothing when the user ends the search. */
-  go: (search?: Search) => void;
-}
-
-export function SearchForm({groups, active, go}: Props) {
-  const now = useFleet().nowUnixMs;
+/** `typed` is the search of the address. */
+export function SearchForm({typed, grouped}: {typed: Typed; grouped: boolean}) {
   const [changes, setChanges] = useState<Partial<Typed>>({});
-  const [problem, setProblem] = useState('');
-  const blank = {text: '', key: '', header: '', since: '', until: '', group: groups[0] ?? '', state: '', reason: ''};
-  const typed = {...blank, ...changes};
+  const [unfolded, setUnfolded] = useState(false);
+  const asked = JSON.stringify(typed);
+  useLayoutEffect(() => setChanges({}), [asked]);
+  const values = {...typed, ...changes};
+  const filtered = Object.values({...values, text: ''}).some(Boolean);
   const bound = (name: keyof Typed) => ({
-    name: `search-${name}`, value: typed[name], autocomplete: 'off',
-    onInput: ({currentTarget: {value}}: {currentTarget: {value: string}}) =>
-      setChanges(old => ({...old, [name]: value})),
+    name: `search-${name}`, value: values[name], autocomplete: 'off', spellcheck: false,
+    onInput: ({currentTarget: {value}}: {currentTarget: {value: string}}) => {
+      setChanges(old => ({...old, [name]: value}));
+      if (name !== 'text') setUnfolded(true);
+    },
   });
-  const input = (name: keyof Typed, label: string, placeholder = '', disabled = false) => <label class="field">
-    <span>{label}</span>
-    <input {...bound(name)} placeholder={placeholder} disabled={disabled} spellcheck={false} autocapitalize="off"/>
+  const input = (name: keyof Typed, label: string, placeholder = '') => <label class="field">
+    <span>{label}</span><input {...bound(name)} placeholder={placeholder} autocapitalize="off"/>
   </label>;
-  const submit = (e: Event) => {
+  const go = (to: Typed) => {
+    if (JSON.stringify(to) === asked) refreshAll();
+    else location.hash = changed(to);
+  };
+  return <form class="finder" role="search" aria-label="Messages" onSubmit={e => {
     e.preventDefault();
-    try {
-      go(searchOf(typed, now));
-      setProblem('');
-    } catch (error) {
-      setProblem(problemOf(error).text);
-    }
-  };
-  const clear = () => {
-    setChanges({});
-    setProblem('');
-    go();
-  };
-  return <form class="search" role="search" aria-label="Messages" onSubmit={submit}>
-    {input('text', 'Text in the body')}
-    {input('key', 'Key')}
-    {input('header', 'Header', 'name=value')}
-    {input('since', 'Since', 'such as 2h')}
-    {input('until', 'Until', 'such as 30m')}
-    {groups.length > 0 && <>
-      <label class="field"><span>In the group</span><select {...bound('group')}>
-        {groups.map(name => <option>{name}</option>)}<option value="">no group</option>
-      </select></label>
-      <label class="field"><span>State</span><select {...bound('state')} disabled={!typed.group}>
-        <option value="">any</option>{[...states.values()].map(word => <option>{word}</option>)}
-      </select></label>
-      {input('reason', 'Reason begins', '', !typed.group)}
-    </>}
-    <div class="go">
-      <button class="main">Search</button>
-      {active && <button type="button" onClick={clear}>Clear</button>}
+    go(values);
+  }}>
+    <div class="ask">
+      <input {...bound('text')} id="find" aria-label="Text in the body" placeholder="Text in the body"
+        autocapitalize="off"/>
+      <button>Search</button>
+      {!filtered && <button type="button" class="plain" aria-expanded={unfolded} onClick={() => setUnfolded(!unfolded)}>
+        {unfolded ? 'Fewer filters' : 'More filters'}
+      </button>}
+      {Object.values(typed).some(Boolean) &&
+        <button type="button" class="plain" onClick={() => go(typedOf(new URLSearchParams()))}>Clear</button>}
     </div>
-    {problem && <p class="problem" role="alert">{problem}</p>}
+    {(unfolded || filtered) && <div class="search">
+      {input('key', 'Key')}
+      {input('header', 'Header', 'kind=welcome')}
+      {input('since', 'Since', 'such as 2h')}
+      {input('until', 'Until', 'such as 30m')}
+      {grouped && input('reason', 'Error begins with')}
+      {grouped && input('consumer', 'Leased by', 'consumer name')}
+      {input('from', 'From address', '1042 or 3:1042')}
+    </div>}
   </form>;
 }

@@ -7,7 +7,7 @@ import {may, useFleet} from '../fleet';
 import {num} from '../format';
 import {parsePast} from '../parse';
 import {refreshAll, usePoll} from '../poll';
-import {href, replace} from '../route';
+import {href} from '../route';
 import {zone} from '../settings';
 import {readable} from '../text';
 import {newestActs, type TrailQuery} from '../trail';
@@ -18,16 +18,16 @@ import {Table} from '../ui/table';
 const shownActs = 100;
 
 const filters = [
-  ['tenant', 'Tenant', ''], ['queue', 'Queue', ''], ['call', 'Call begins', 'such as Purge'],
+  ['tenant', 'Tenant', ''], ['queue', 'Queue', ''], ['call', 'Operation begins with', 'such as Purge'],
   ['caller', 'Caller', 'name or id'], ['since', 'Since', 'such as 2h'],
 ] as const;
 
 function Filters({params}: {params: URLSearchParams}) {
   const [typed, setTyped] = useState(Object.fromEntries(params));
   useLayoutEffect(() => setTyped(Object.fromEntries(params)), [params]);
-  return <form class="search" role="search" aria-label="Acts" onSubmit={e => {
+  return <form class="search" role="search" aria-label="Audit log" onSubmit={e => {
     e.preventDefault();
-    replace(href('trail', typed));
+    location.hash = href('trail', typed);
     refreshAll();
   }}>
     {filters.map(([name, label, placeholder]) => <label class="field">
@@ -42,9 +42,9 @@ function Filters({params}: {params: URLSearchParams}) {
 function Outcome({act: {outcome, code, skipped}}: {act: Act}) {
   if (outcome === 'done') return <>done</>;
   return <>
-    {outcome === 'refused' ? <Bad>refused</Bad> : <Warn>{outcome}</Warn>}
+    {outcome === 'refused' ? <Bad>denied</Bad> : <Warn>{outcome}</Warn>}
     <span class="minor">
-      <Unit><UserText text={code}/>{skipped > 0 && `, after ${num(skipped)} without a record`}</Unit>
+      <Unit><UserText text={code}/>{skipped > 0 && `, after ${num(skipped)} unrecorded denials`}</Unit>
     </span>
   </>;
 }
@@ -72,12 +72,12 @@ function Acts({trail, query}: {trail: TrailQueue; query: TrailQuery}) {
   const missing = poll.problem?.name === 'UNKNOWN_QUEUE' || poll.problem?.text.includes('no tenant');
   return <>
     {missing && <p class="problem" role="alert">
-      The trail’s queue does not exist, so no act is stored. This command says how to create the queue.
+      The audit log’s queue does not exist, so nothing is recorded. This command says how to create the queue.
     </p>}
     <Command cli={{verb: 'trail', flags: {...flags, tenant: tenant !== '' && tenant}}}/>
     {!missing && <Loaded poll={poll}>{acts => <>
-      <Table label="Acts" rows={acts} id={a => a.id} empty="No act matches." columns={[
-        {title: 'Call', class: 'text', cell: a =>
+      <Table label="Audit log" rows={acts} id={a => a.id} empty="No record matches." columns={[
+        {title: 'Operation', class: 'text', cell: a =>
           <button type="button" class="plain" onClick={() => showRecord(a)}><UserText text={a.call}/></button>},
         {title: 'Outcome', cell: a => <Outcome act={a}/>},
         {title: 'Caller', class: 'text', cell: a => <Caller act={a}/>},
@@ -85,7 +85,7 @@ function Acts({trail, query}: {trail: TrailQueue; query: TrailQuery}) {
         {title: 'Queue', class: 'text', cell: a => <UserText text={a.queue}/>},
         {title: 'Time', class: 'whole', cell: a => <Time at={a.unixMs}/>},
       ]}/>
-      {acts.length === shownActs && <Hint>These are the newest {shownActs}. A filter finds older acts.</Hint>}
+      {acts.length === shownActs && <Hint>These are the newest {shownActs}. Filter to find older records.</Hint>}
     </>}</Loaded>}
   </>;
 }
@@ -93,7 +93,7 @@ function Acts({trail, query}: {trail: TrailQueue; query: TrailQuery}) {
 function queryOf(params: URLSearchParams, now: bigint): TrailQuery | string {
   const [tenant = '', queue = '', call = '', caller = '', since = ''] = filters.map(([f]) => params.get(f)?.trim());
   if (!/^[\w.-]*$/.test(tenant + queue)) return 'Tenant and queue: use one whole name in each field';
-  if (!/^[A-Za-z:]{0,64}$/.test(call)) return 'Call: use a name or its beginning, such as PurgeQueue or Purge';
+  if (!/^[A-Za-z:]{0,64}$/.test(call)) return 'Operation: use a name or its beginning, such as PurgeQueue or Purge';
   try {
     return {tenant, queue, call, caller, sinceUnixMs: parsePast('Since', since, now, Boolean(zone.value))};
   } catch (error) {
@@ -111,17 +111,17 @@ export function Trail({params}: {params: URLSearchParams}) {
   const fleet = useFleet();
   const {trail} = fleet;
   if (!trail) {
-    return <div class="say"><h1>Trail</h1><p>{may(fleet, 'operator')
-      ? <>This host keeps no trail. The key <code>trail</code> in the hosts’ files names a queue for the records.</>
-      : 'Reading the trail takes an operator’s token, or a token that may consume the trail’s queue.'}</p></div>;
+    return <div class="say"><h1>Audit log</h1><p>{may(fleet, 'operator')
+      ? <>The audit log is off. To turn it on, name a queue under <code>trail</code> in each host’s file.</>
+      : 'Reading the audit log needs an operator’s token, or a token that may consume its queue.'}</p></div>;
   }
   return <>
     <div class="say">
-      <h1>Who has changed what</h1>
+      <h1>Audit log</h1>
       <p>
-        The hosts record admin acts and refused callers
+        The hosts record admin operations and denied calls
         in <QueueLink queue={{tenant: trail.tenant, name: trail.queue}}/>.
-        An act of unknown outcome still runs, or may have taken effect.
+        An operation with an unknown outcome is still running, or may have taken effect.
       </p>
     </div>
     <Filters params={params}/>

@@ -154,7 +154,7 @@ function ActionDialog({action}: {action: Action}) {
       {fields.some(f => f.rare) && <details><summary>More options</summary>{inputs(true)}</details>}
       {plan?.warnings?.map(text => <p class="tone warn" role="status">Warning: <UserText text={text}/></p>)}
       {plan?.confirm !== undefined && <label class="field confirm">
-        <span>Type <b class="mono">{plan.confirm}</b> to go on</span>
+        <span>Type <b class="mono">{plan.confirm}</b> to confirm</span>
         <input name="confirm" value={typed} autocomplete="off" autocapitalize="off" spellcheck={false}
           onInput={e => setTyped(e.currentTarget.value)}/>
       </label>}
@@ -172,7 +172,7 @@ function ActionDialog({action}: {action: Action}) {
 
 export function Failure({problem}: {problem: Problem}) {
   return <>
-    {problem.maybe ? 'The outcome is not known, so look before you repeat this: ' : 'This was refused: '}
+    {problem.maybe ? 'The outcome is not known, so check before you try again: ' : 'This was refused: '}
     <ProblemText problem={problem}/>
   </>;
 }

@@ -1,7 +1,7 @@
 import type {Card, Finding, FindingGroup, QueueStats} from '../../gen/tierq/v1/monitor_pb';
 import {concernsOf} from '../concerns';
 import {num} from '../format';
-import {queueHref} from '../route';
+import {listHref, queueHref} from '../route';
 import {Hint, Prose, QueueName} from './parts';
 
 export function Examples({examples, count}: {examples: Finding[]; count: number}) {
@@ -17,7 +17,7 @@ export function Examples({examples, count}: {examples: Finding[]; count: number}
 }
 
 const levels: Record<string, [tone: string, word: string]> = {
-  fail: ['bad', 'fails'], urgent: ['bad', 'urgent'], warn: ['warn', 'warning'], note: ['info', 'note'],
+  fail: ['bad', 'failure'], urgent: ['bad', 'urgent'], warn: ['warn', 'warning'], note: ['info', 'note'],
 };
 
 const Remedy = ({of}: {of: FindingGroup}) => <p><Prose text={of.remedy} runbook={of.runbook}/></p>;
@@ -33,10 +33,16 @@ function Concerns({queue}: {queue: QueueStats}) {
 }
 
 function ConcernCard({queue, tone}: {queue: QueueStats; tone: string}) {
-  const dead = queue.concerns[0] === 'dead';
+  const [gravest] = queue.concerns;
+  const [source] = gravest === 'no-consumer' ? queue.deadLetterSources : [];
+  const dead = gravest === 'dead' || source !== undefined;
+  const state = dead ? 'dead' : gravest === 'in-flight-limit' ? 'in-flight' : 'backlog';
+  const [group = ''] = gravest === 'no-consumer' && !dead ? queue.groupsWithoutConsumer : [];
   return <li class={tone}>
     <h3><Concerns queue={queue}/></h3>
-    <a href={queueHref(queue, dead ? 'dead' : 'queues')}>{dead ? 'See reasons' : 'See queue'}</a>
+    <a href={listHref({...queue, name: source ?? queue.name}, state, {group})}>
+      {dead ? 'See dead letters' : 'See messages'}
+    </a>
     <p>{concernsOf(queue)[0]?.text}</p>
   </li>;
 }
@@ -44,7 +50,7 @@ function ConcernCard({queue, tone}: {queue: QueueStats; tone: string}) {
 /** The title of each effect stays in sight, and opens its remedy. */
 function Effects({card: {effects, queue}}: {card: Card}) {
   return (effects.length > 0 || queue) && <div class="effects">
-    <h4>This comes with</h4>
+    <h4>Related findings</h4>
     {effects.map((g, i) => <details key={`${g.check} ${i}`} data-effect={g.check}>
       <summary class={g.result === 'fail' ? 'tone bad' : undefined}>{g.title}</summary>
       <Remedy of={g}/>
@@ -67,7 +73,7 @@ export function Cards({cards}: {cards: Card[]}) {
       <span class={`tone ${tone}`}>{word}</span>
       <Remedy of={cause}/>
       <details>
-        <summary>What the check “{cause.check}” has found</summary>
+        <summary>Details of the check “{cause.check}”</summary>
         <Examples examples={cause.examples} count={cause.count}/>
       </details>
       <Effects card={card}/>
@@ -76,4 +82,4 @@ export function Cards({cards}: {cards: Card[]}) {
 }
 
 export const headingOf = (cards: Card[]): string =>
-  cards.some(card => card.level !== 'note') ? 'Needs you' : 'Nothing urgent';
+  cards.some(card => card.level !== 'note') ? 'Needs attention' : 'Nothing urgent';

@@ -12,13 +12,13 @@ function plotsOf(h: GetHistoryResponse): {title: string; unit: string; times: nu
   const [unit, seconds] = ([['hours', 3600], ['minutes', 60]] as const)
     .find(([, size]) => Math.max(...h.oldestAgeSeconds) >= 3 * size) ?? ['seconds', 1];
   return [
-    {title: 'Messages', unit: 'a second', times, lines: [
+    {title: 'Messages', unit: 'per s', times, lines: [
       {name: 'in', values: h.inPerSecond, color: 'soft'},
-      {name: 'out', values: h.outPerSecond, color: 'accent'},
-      {name: 'again', values: h.againPerSecond, color: 'bad'},
+      {name: 'acked', values: h.outPerSecond, color: 'accent'},
+      {name: 'retried', values: h.againPerSecond, color: 'bad'},
     ]},
     {title: 'Backlog', unit: 'messages', times, lines: [{name: '', values: h.waiting, color: 'accent'}]},
-    {title: 'Oldest waiting', unit, times,
+    {title: 'Oldest message', unit, times,
       lines: [{name: '', values: h.oldestAgeSeconds.map(s => s / seconds), color: 'accent'}]},
   ];
 }
@@ -26,7 +26,7 @@ function plotsOf(h: GetHistoryResponse): {title: string; unit: string; times: nu
 function Plots({history}: {history: GetHistoryResponse}) {
   const plots = useMemo(() => plotsOf(history), [history]);
   if (history.notKept) return <Hint><Prose text={sentence(history.notKept)}/></Hint>;
-  if (history.waiting.length < 2) return <Hint>The host has too few samples yet. The plots begin within 20 s.</Hint>;
+  if (history.waiting.length < 2) return <Hint>The host has too few samples yet. The charts begin within 20 s.</Hint>;
   return <div class="plots">{plots.map(plot => <Plot {...plot}/>)}</div>;
 }
 

@@ -2,7 +2,7 @@ import type {ComponentChildren} from 'preact';
 
 import type {Header} from '../../gen/tierq/v1/tierq_pb';
 import {bytes} from '../format';
-import {preview, readable, shownBodyBytes, traceId} from '../text';
+import {decode, preview, readable, shownBodyBytes, traceId, visible} from '../text';
 import {Facts, Hint, Unit, UserText} from './parts';
 import {useSQSMessageId} from './sqs';
 import {type Column, RowButton} from './table';
@@ -29,9 +29,30 @@ export function addressColumn<M extends Pick<Shown, 'address' | 'partition'>>(
 ): Column<M> {
   return {title: 'Address', class: 'address', cell: m =>
     <RowButton pressed={m === open} onClick={() => setOpen(messageId(m))}>
-      {m.address}{partitions > 1 && <Unit>in {m.partition}</Unit>}
+      {partitions > 1 && <span class="tenant">{m.partition}:</span>}{m.address}
     </RowButton>};
 }
+
+export function headerOf(m: Pick<Shown, 'headers'>, name: string): string {
+  const value = m.headers.find(h => h.name === name)?.value;
+  return value ? decode(value) ?? preview(value) : '';
+}
+
+/** The job library keeps a job's kind in this header. */
+const kindOf = (m: Shown) => headerOf(m, 'kind').slice(0, 256);
+
+export const kindColumn = (rows: Shown[]): Column<Shown> | false =>
+  rows.some(kindOf) && {title: 'Kind', class: 'kind', cell: m => <UserText text={kindOf(m)}/>};
+
+export const keyColumn = (rows: Shown[]): Column<Shown> | false =>
+  rows.some(m => m.key.length > 0) && {title: 'Key', class: 'kind minor', cell: m => <Bytes data={m.key}/>};
+
+export const errorColumn = (rows: {reason: string}[]): Column<{reason: string}> => ({
+  title: 'Last error', class: rows.some(m => m.reason) ? 'error' : 'whole',
+  cell: ({reason}) => reason && <bdi title={visible(reason)}>{visible(reason)}</bdi>,
+});
+
+export const bodyColumn: Column<Shown> = {title: 'Body', class: 'clip body', cell: m => <Bytes data={m.body}/>};
 
 interface Props {
   message: Shown;
@@ -44,18 +65,22 @@ export function MessageDetail({message: m, facts = [], children}: Props) {
   const body = readable(m.body, size);
   const sqsId = useSQSMessageId(m);
   return <div class="detail">
-    <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>
-    <Facts facts={[
-      ...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>], ['Priority', m.priority > 0 && m.priority],
-      ['Trace id', traceId(m.headers)], ['SQS message id', sqsId && <code>{sqsId}</code>],
-    ]}/>
-    {m.headers.length > 0 && <div class="headers" role="group" aria-label="Headers">
-      <Facts facts={m.headers.map(h => [<UserText text={h.name}/>, <Bytes data={h.value} most={1024}/>])}/>
-    </div>}
-    {size > 0
-      ? <pre class={body.kind} tabIndex={0} role="group" aria-label="Body">{body.text}</pre>
-      : <Hint>The body is empty.</Hint>}
-    {size > shownBodyBytes && <Hint>The page shows the first {bytes(shownBodyBytes)} of the body.</Hint>}
-    {children}
+    <div>
+      <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>
+      <Facts facts={[
+        ...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>], ['Priority', m.priority > 0 && m.priority],
+        ['Trace id', traceId(m.headers)], ['SQS message id', sqsId && <code>{sqsId}</code>],
+      ]}/>
+      {m.headers.length > 0 && <div class="headers" role="group" aria-label="Headers">
+        <Facts facts={m.headers.map(h => [<UserText text={h.name}/>, <Bytes data={h.value} most={1024}/>])}/>
+      </div>}
+    </div>
+    <div>
+      {size > 0
+        ? <pre class={body.kind} tabIndex={0} role="group" aria-label="Body">{body.text}</pre>
+        : <Hint>The body is empty.</Hint>}
+      {size > shownBodyBytes && <Hint>The page shows the first {bytes(shownBodyBytes)} of the body.</Hint>}
+      {children}
+    </div>
   </div>;
 }

@@ -7,7 +7,7 @@ import {type Cli, commandLine} from '../cli';
 import {isSilent, may, useFleet} from '../fleet';
 import {when} from '../format';
 import type {Polled} from '../poll';
-import {queueHref} from '../route';
+import {changed, queueHref, replace} from '../route';
 import {visible} from '../text';
 
 interface Children {
@@ -16,6 +16,31 @@ interface Children {
 
 export function Section({title, acts, children}: Children & {title: ComponentChildren; acts?: ComponentChildren}) {
   return <section><div class="heading"><h2>{title}</h2>{acts}</div>{children}</section>;
+}
+
+interface Tab {
+  title: string;
+  href: string;
+  current: boolean;
+  count?: string;
+  /** A count above 0 means trouble. */
+  alarm?: boolean;
+}
+
+export function Tabs({label, tabs, class: name}: {label: string; tabs: Tab[]; class: string}) {
+  return <nav class={name} aria-label={label}>{tabs.map(({title, href, current, count, alarm}) =>
+    <a key={title} href={href} aria-current={current || undefined}>
+      {title}{count && <span class={alarm && /[1-9]/.test(count) ? 'unit alarm' : 'unit'}> {count}</span>}
+    </a>)}
+  </nav>;
+}
+
+/** Filters a list while the user types, by the parameter `find` of the address. */
+export function NameFilter({label, value, placeholder = 'Part of a name'}: {
+  label: string; value: string; placeholder?: string;
+}) {
+  return <input id="find" type="search" value={value} placeholder={placeholder} aria-label={label} maxLength={255}
+    autocomplete="off" spellcheck={false} onInput={e => replace(changed({find: e.currentTarget.value, page: ''}))}/>;
 }
 
 export const Hint = ({children}: Children) => <p class="hint">{children}</p>;

@@ -110,7 +110,7 @@ export function Plot({title, unit, times, lines}: Props) {
     </figcaption>
     <div ref={box} class="canvas" tabIndex={0} role="img" onKeyDown={step}
       onBlur={() => plot?.setCursor({left: -10, top: -10})}
-      aria-label={`${title}, ${unit}, times in ${zoneName()}. ${peak < 0 ? 'No figures' : `Highest ${short(peak)}`}.`}/>
+      aria-label={`${title}, ${unit}, times in ${zoneName()}. ${peak < 0 ? 'No data' : `Highest ${short(peak)}`}.`}/>
   </figure>;
 }
 

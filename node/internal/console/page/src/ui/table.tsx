@@ -1,5 +1,9 @@
-import type {ComponentChildren} from 'preact';
+import {type ComponentChildren, Fragment} from 'preact';
 import {useState} from 'preact/hooks';
+
+import {num} from '../format';
+import {changed} from '../route';
+import {Unit} from './parts';
 
 export interface Column<R> {
   title: ComponentChildren;
@@ -17,6 +21,8 @@ interface Props<R> {
   rows: R[];
   id: (row: R) => string | number | bigint;
   selected?: R;
+  /** Draws a further row under the selected one. */
+  detail?: (row: R) => ComponentChildren;
   /** What is said in place of a table without rows. */
   empty?: ComponentChildren;
   class?: string;
@@ -32,7 +38,7 @@ function moveFocus(e: KeyboardEvent): void {
   control.focus();
 }
 
-export function Table<R>({label, columns: all, rows, id, selected, empty, class: name}: Props<R>) {
+export function Table<R>({label, columns: all, rows, id, selected, detail, empty, class: name}: Props<R>) {
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   const columns = all.filter(c => c !== false);
   return <div class="scroll" tabIndex={0} role="group" aria-label={label}>
@@ -42,13 +48,14 @@ export function Table<R>({label, columns: all, rows, id, selected, empty, class:
           {c.sort ? <a href={c.sort.href}>{c.title}</a> : c.title}
         </th>)}
       </tr></thead>
-      <tbody>{rows.map(row =>
-        <tr key={String(id(row))} class={row === selected ? 'selected' : undefined}>
+      <tbody>{rows.map(row => <Fragment key={String(id(row))}>
+        <tr class={row === selected ? 'selected' : undefined}>
           {columns.map((c, i) => i === 0
             ? <th scope="row" class={c.class}>{c.cell(row)}</th>
             : <td class={c.class}>{c.cell(row)}</td>)}
-        </tr>)}
-      </tbody>
+        </tr>
+        {row === selected && detail && <tr class="opened"><td colSpan={columns.length}>{detail(row)}</td></tr>}
+      </Fragment>)}</tbody>
     </table>
   </div>;
 }
@@ -81,4 +88,17 @@ export function Pager({back, next, children}: {back?: () => void; next?: () => v
     <button type="button" disabled={!next} onClick={next}>Next</button>
     {children}
   </div>;
+}
+
+/** A pager for a list whose page is in the address. */
+export function Pages({page, items, size}: {page: number; items: number; size: number}) {
+  const pages = Math.max(1, Math.ceil(items / size));
+  const to = (n: number) => () => {
+    location.hash = changed({page: n > 1 ? String(n) : ''});
+    scrollTo(0, 0);
+  };
+  return <Pager back={page > 1 ? to(Math.min(page - 1, pages)) : undefined}
+    next={page < pages ? to(page + 1) : undefined}>
+    <Unit>Page {num(page)} of {num(pages)}</Unit>
+  </Pager>;
 }
