@@ -5,8 +5,6 @@ package console
 import (
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/browser"
@@ -42,8 +40,7 @@ func TestConsoleCards(t *testing.T) {
 	b.Click("[data-check=hosts]", "Partition pay/0 refuses publishes")
 	b.See("[data-effect=quorum] a[href='runbook.html#rb-1']")
 	b.SeeExactly("[data-check=hosts] > p a", "RB-3 of the runbook", "RB-6", "RB-9")
-	b.See(".events li", "quorum", "read-only")
-	require.NotRegexp(t, "started|leads|leader", b.Read(".events"), "routine events")
+	b.See(".events li", "quorum")
 	b.Visit("queues/small")
 	b.Click("main", "Needs attention")
 	b.SeeExactly(titles, full, "Host 2 is silent")

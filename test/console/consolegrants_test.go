@@ -87,10 +87,10 @@ func seeRolesByQueue(b *browser.Browser) {
 		{"queues/orders", "Send a message", "Search|Purge"},
 		{"queues/orders?tab=groups", "$default", "Try a filter|Reset"},
 		{"queues/mail-out?tab=groups", "packer", "Reset|Release"},
-		{"dead/orders", "role consume", "Redrive"}, {"delayed/orders", "role consume", "Reschedule"},
+		{"dead/orders", "role consume", "Dry run|Remove"}, {"delayed/orders", "role consume", "Reschedule"},
 		{"queues/mail-out", "mail-out-body", "Send a message|Purge|Remove|Redrive"},
-		{"dead/mail-out", "mail-out-body", "Redrive"}, {"delayed/mail-out", "mail-out-body", "Reschedule"},
-		{"dead/own?group=moving", "Redrive", "hidden"}, {"delayed/own", "Reschedule", "role consume"},
+		{"dead/mail-out", "mail-out-body", "Dry run|Remove"}, {"delayed/mail-out", "mail-out-body", "Reschedule"},
+		{"dead/own?group=moving", "Dry run", "hidden"}, {"delayed/own", "Reschedule", "role consume"},
 		{"access", "admin:own, consume:mail-*, produce:orders", "Revoke"}, {"queues/own", "own-body", "role admin"},
 	} {
 		b.Visit(screen.place)

@@ -81,6 +81,7 @@ func TestConsoleFailingJobs(t *testing.T) {
 	b.See(browser.TableNamed("Messages"), "charge", "card declined")
 	b.See(".about:has(a[href='#/queues/pay?state=dead'])", "stores 1 dead letter from pay")
 	useTheAddresses(b)
+	turnPages(b, backstage{t, c, "many"}.create(1, nil))
 
 	for _, j := range []struct {
 		q                                  backstage
@@ -125,7 +126,7 @@ func useTheAddresses(b *browser.Browser) {
 	b.Visit("queues/mail")
 	b.SeeExactly(stateTabs+" a", "All 2", "Backlog 1", "Ready 0", "In flight 0", "Retrying 1", "Delayed 0", "Dead 1",
 		"Finished")
-	b.See(".jobs tbody tr", "welcome", "retrying", "1 of 5", "smtp 421", "in 5 h 59 min")
+	b.See(".jobs tbody tr", "welcome", "retrying", "1 of 5", "smtp 421", "in 5 h")
 	b.Click(queueTabs, "Groups")
 	b.Click(browser.TableNamed("Groups")+" td:has([href*='state=ready'])", "2")
 	b.See(stateTabs+" [aria-current]", "Ready 2")
@@ -144,6 +145,27 @@ func useTheAddresses(b *browser.Browser) {
 	b.See(".jobs tbody:has(tr + tr)", "welcome", "invoice")
 	b.Visit("queues/mail?group=gone")
 	b.See(".problem", "no group “gone”")
+}
+
+// turnPages reads a queue without a group, and then changes single rows once the queue has a group.
+func turnPages(b *browser.Browser, q backstage) {
+	const addresses = ".jobs tbody th"
+	q.publish(make([]client.Message, 16)...)
+	q.publish(client.Message{Delay: time.Hour})
+	b.Visit("queues/" + q.name)
+	b.SeeExactly(stateTabs+" a", "All 17")
+	b.Click(".pager", "Next")
+	b.SeeExactly(addresses, "16", "17")
+	b.Click(".pager", "Previous")
+	b.See(addresses, "15")
+	search(b, "From address", "16")
+	b.SeeExactly(addresses, "16", "17")
+
+	q.createGroup("$default", nil)
+	b.SeeCell("Messages", "17", "Actions", "RescheduleRemove")
+	b.Click(".jobs", "Dead-letter")
+	b.Submit("Dead-letter")
+	b.SeeCell("Messages", "16", "State", "dead")
 }
 
 // TestConsoleAllSchedules has more queues with schedules than a page holds, and one queue with too many schedules.

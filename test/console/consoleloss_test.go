@@ -47,6 +47,8 @@ func TestConsoleHostLoss(t *testing.T) {
 	b.Click("main", "Needs attention")
 	b.See(".needs > .bad:only-child", "Hosts 2, 3 are silent", "orders/0 has no leader")
 	b.SeeCell("Partitions", "0", "State", "unavailable")
+	b.Click(queueTabs, "Messages")
+	b.See(".problem", "The messages cannot be read now")
 	b.SeeFigure("Backlog", "1")
 
 	own.Pause()

@@ -59,7 +59,7 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
   const {name, config: before = create(GroupConfigSchema), configVersion: expectedVersion} = group;
   const overrides = [
     {set: before.unlimitedAttempts, hides: ['max-attempts'], text: 'The group has no limit of attempts. '},
-    {set: before.delaysMs.length > 0, hides: ['backoff', 'backoff-cap'], text: 'The group has its own list of backoffs. '},
+    {set: before.delaysMs.length > 0, hides: ['backoff', 'backoff-cap'], text: 'The group has a list of backoffs. '},
   ].filter(o => o.set);
   const options = policy.filter(o => !overrides.some(({hides}) => hides.includes(o.name)));
   return {

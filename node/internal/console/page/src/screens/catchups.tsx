@@ -26,7 +26,7 @@ const shownCatchUps = 50;
 export function CatchUps() {
   const poll = usePoll('catch-ups', o => api.checks.listCatchUps({}, o));
   return <Section title="Catch-up"><Loaded poll={poll}>{({catchUps, omitted}) => <>
-    <Table label="Replicas that are catching up" rows={catchUps.slice(0, shownCatchUps)} id={c => `${c.shard}/${c.replicaId}`}
+    <Table label="Replicas catching up" rows={catchUps.slice(0, shownCatchUps)} id={c => `${c.shard}/${c.replicaId}`}
       empty="No replica is catching up." columns={[
         {title: 'Queue', class: 'name', cell: c => <Shard of={c}/>},
         {title: 'On', cell: c => <HostName id={c.host}/>},

@@ -53,7 +53,8 @@ function TaskProgress({queue, task: t}: {queue: QueueRef; task: Task}) {
       {admin && t.state === RedriveState.RUNNING && <Act action={() => cancelRedrive(queue, t.id)}>Stop</Act>}
     </div>
     {t.problem && <p class="problem">
-      {isActive(t) ? 'The redrive is waiting' : 'The redrive failed'}: <Prose text={t.problem.text}/><Unit>({t.problem.name})</Unit>
+      {isActive(t) ? 'The redrive is waiting' : 'The redrive failed'}: <Prose text={t.problem.text}/>
+      <Unit>({t.problem.name})</Unit>
     </p>}
   </div>;
 }
