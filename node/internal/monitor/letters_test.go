@@ -36,7 +36,8 @@ func TestLetterLinks(t *testing.T) {
 	for view, want := range map[tierqv1.QueueView][]uint64{
 		tierqv1.QueueView_QUEUE_VIEW_NO_CONSUMER: {1, 2}, tierqv1.QueueView_QUEUE_VIEW_FAILING: {2},
 	} {
-		out, page := list(slices.Values(queues), links, scope{tenant: "acme"}, &tierqv1.ListQueueStatsRequest{View: view})
+		r := &tierqv1.ListQueueStatsRequest{View: view}
+		out, page := list(slices.Values(queues), links, scope{tenant: "acme"}, r)
 		var ids []uint64
 		for _, q := range page {
 			ids = append(ids, q.id)

@@ -57,7 +57,8 @@ func TestList(t *testing.T) {
 		require.Equal(t, c.want, strings.Join(names, " "), "%v of %v", c.request, c.scope)
 	}
 
-	out, _ := list(slices.Values(queues), letterLinks{}, all, &request{Search: "mail", View: tierqv1.QueueView_QUEUE_VIEW_DEAD})
+	out, _ := list(slices.Values(queues), letterLinks{}, all,
+		&request{Search: "mail", View: tierqv1.QueueView_QUEUE_VIEW_DEAD})
 	require.Equal(t, []uint32{2, 1, 1, 1, 1, 0, 0, 1, 0}, out.ViewCounts)
 	require.Equal(t, [3]uint64{1, 3, 0}, [3]uint64{uint64(out.Matched), out.Dead, out.Delayed})
 	require.Len(t, views, len(tierqv1.QueueView_name))
