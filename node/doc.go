@@ -9,6 +9,6 @@
 // [github.com/tierq/tierq/node/nodetest].
 //
 // An import leaves log, slog and the pprof routes of http.DefaultServeMux alone. [Run] is for a process that does
-// nothing else, because Run also tunes the garbage collector. docs/use/library.md lists what hosts share with their
-// process.
+// nothing else, because Run also tunes the garbage collector. docs/reference/go-client.md lists what hosts share with
+// their process.
 package node

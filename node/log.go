@@ -12,8 +12,8 @@ import (
 )
 
 // NewLogger logs as JSON lines to stderr from a level on. A stderr that is slow or blocked delays a caller by 100 ms at
-// most: lines then wait in a bounded buffer, and are dropped and counted beyond it (docs/operate/monitor.md#the-log).
-// Call Sync before the process ends; it waits for those lines for 2 s at most.
+// most: lines then wait in a bounded buffer, and are dropped and counted beyond it
+// (docs/reference/monitoring.md#the-log). Call Sync before the process ends; it waits for those lines for 2 s at most.
 func NewLogger(level string) (*zap.Logger, error) {
 	l, err := zapcore.ParseLevel(level)
 	if err != nil {

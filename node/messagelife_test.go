@@ -24,7 +24,7 @@ type lifeQueue struct {
 	ahead *atomic.Int64
 }
 
-// TestMessageLife types the cases of docs/message-life.md in a user's order.
+// TestMessageLife types the cases of docs/reference/message-life.md in a user's order.
 func TestMessageLife(t *testing.T) { fleettest.Run(t, testMessageLife) }
 
 func testMessageLife(t *testing.T) {

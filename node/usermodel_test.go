@@ -27,7 +27,7 @@ import (
 
 var modelFor = flag.Duration("model", 0, "how long TestUsersModel begins new episodes; 0: one episode")
 
-// TestUsersModel holds a fleet to docs/message-life.md. An episode is named for its seed.
+// TestUsersModel holds a fleet to docs/reference/message-life.md. An episode is named for its seed.
 func TestUsersModel(t *testing.T) {
 	runModel(t, true, func(t *testing.T, seed uint64) usermodel.Fleet { return openModelFleet(t, seed, nil) })
 }

@@ -2,8 +2,9 @@ package queue
 
 import "slices"
 
-// Account sorts the messages that a group has not finished by their state. docs/message-life.md defines the states.
-// Ready, InFlight, Retrying, Delayed and Blocked add up to GroupCounters.Unfinished, and Dead is GroupCounters.Dead.
+// Account sorts the messages that a group has not finished by their state. docs/reference/message-life.md defines the
+// states. Ready, InFlight, Retrying, Delayed and Blocked add up to GroupCounters.Unfinished, and Dead is
+// GroupCounters.Dead.
 type Account struct {
 	Ready    uint64 `json:"ready"`
 	InFlight uint64 `json:"in_flight"`

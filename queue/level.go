@@ -2,7 +2,7 @@ package queue
 
 import "fmt"
 
-// LevelLife is the format level from which on apply follows all of docs/message-life.md.
+// LevelLife is the format level from which on apply follows all of docs/reference/message-life.md.
 // queue/FORMAT.md#format-levels lists what changes.
 const LevelLife = 5
 

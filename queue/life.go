@@ -1,6 +1,6 @@
 package queue
 
-// life is the time in which a message may be handed out. docs/message-life.md has the rules.
+// life is the time in which a message may be handed out. docs/reference/message-life.md has the rules.
 type life struct {
 	begin Stamp // when the message is due
 	end   Stamp // 0: the message does not expire

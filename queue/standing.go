@@ -2,7 +2,7 @@ package queue
 
 import "strings"
 
-// States is a set of the states that a message can have in a group. docs/message-life.md defines them.
+// States is a set of the states that a message can have in a group. docs/reference/message-life.md defines them.
 type States uint8
 
 // A stored message is in exactly one state. StateFinished includes a message that the group never had.

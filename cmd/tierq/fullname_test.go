@@ -107,7 +107,8 @@ func typeFullNames(f *tokenFleet) {
 			"name the tenant, as in `tierq queue describe shop/parcels`\n$"
 		create = "^tierq: UNKNOWN_QUEUE: queue \"parcels\" does not exist: " +
 			"create it with `tierq queue create parcels --tenant lab`\n$"
-		foreign = "^tierq: NOT_PERMITTED: the token is for another tenant: only an operator's token may name a tenant\n$"
+		foreign = "^tierq: NOT_PERMITTED: the token is for another tenant: " +
+			"only an operator's token may name a tenant\n$"
 	)
 	f.typeIn(
 		typed{line: "send shop/parcels one"},

@@ -98,7 +98,7 @@ func groupCreate(a *app) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&start, "start", "earliest", "start position: earliest, latest, address:N (an offset) or time:RFC3339")
+	f.StringVar(&start, "start", "earliest", "start position: earliest, latest, address:N (an offset) or time:TIME")
 	f.Uint64Var(&home, "home", 0,
 		"host that delivers the group's messages, called its home (default: the fleet chooses)")
 	policy.add(c)
@@ -176,7 +176,7 @@ func groupReset(a *app) *cobra.Command {
 		Args:  groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if start == "" {
-				return usagef("give --start: earliest, latest, address:N or time:RFC3339")
+				return usagef("give --start: earliest, latest, address:N or time:TIME")
 			}
 			s, err := parseStart(start)
 			if err != nil {
@@ -191,7 +191,7 @@ func groupReset(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&start, "start", "", "start position: earliest, latest, address:N (an offset) or time:RFC3339")
+	c.Flags().StringVar(&start, "start", "", "start position: earliest, latest, address:N (an offset) or time:TIME")
 	in.add(c, "all; required with address:N if the queue has several partitions")
 	return c
 }

@@ -27,7 +27,7 @@ func TestReference(t *testing.T) {
 	b.WriteString("# Command line\n\nGenerated from the commands' help by `make docs`; do not edit.\n\n" +
 		"The exit code is 0 for success, 1 for a local error (a file, a pipe), 2 for a wrong command line, 3 if no\n" +
 		"host answered, and 4 for a refused call or a failed check.\n" +
-		"A [cancelled command](../use/command-line.md#ctrl-c) says so, and exits with 3, 4 or 1.\n" +
+		"A [cancelled command](scripting.md#ctrl-c) says so, and exits with 3, 4 or 1.\n" +
 		"The flags of [tierq](#tierq) apply to every command. A name in parentheses is an alias.\n")
 	root := (&app{}).rootCommand()
 	writeIndex(&b, root)

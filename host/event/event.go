@@ -1,7 +1,7 @@
 // Package event keeps what has happened on a host lately where its operators can ask for it. An event is a line of the log that
 // has a name: what makes one logs as ever, with Is among the fields, and a Ring beside the log's core keeps the newest of them.
 //
-// Names are stable, for scripts; docs/operate/monitor.md lists them.
+// Names are stable, for scripts; docs/reference/events.md lists them.
 package event
 
 import (

@@ -1,4 +1,4 @@
-// Package definitions keeps tenants, queues, groups and schedules as a YAML file (docs/use/create.md).
+// Package definitions keeps tenants, queues, groups and schedules as a YAML file (docs/reference/definitions.md).
 //
 // Parse checks a file by itself. NewPlan compares it with a fleet, and refuses what that fleet cannot become. Apply
 // makes the changes, and Export writes a fleet's file. None of them is ever deleted, and an option that
@@ -58,7 +58,7 @@ type groupSpec struct {
 }
 
 // Format is that of a file of definitions.
-var Format = yamlfile.Format{MaxBytes: 16 << 20, Page: "docs/use/create.md"}
+var Format = yamlfile.Format{MaxBytes: 16 << 20, Page: "docs/reference/definitions.md"}
 
 // File is a file of definitions that is right by itself.
 type File struct {

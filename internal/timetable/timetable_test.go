@@ -156,7 +156,9 @@ func TestDailyTimesInEveryZone(t *testing.T) {
 
 // FuzzNew: an expression is refused, or its times rise.
 func FuzzNew(f *testing.F) {
-	for _, seed := range []string{"@daily", "*/5 1-3,22-2 ? jan-march 5-7", "\xff * * * İ", "0 0 31 2,4 *", "0 0 1,L * *"} {
+	for _, seed := range []string{
+		"@daily", "*/5 1-3,22-2 ? jan-march 5-7", "\xff * * * İ", "0 0 31 2,4 *", "0 0 1,L * *",
+	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, expression string) {

@@ -6,7 +6,7 @@ import (
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// The rules of docs/message-life.md#acts-of-an-operator.
+// The rules of docs/reference/search.md#bulk-actions.
 
 // act finds a message that a group certainly awaits, and retries, removes or buries it.
 func (s *story) act() error {

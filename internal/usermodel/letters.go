@@ -11,7 +11,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// The rules of docs/use/retry.md for dead-letter queues.
+// The rules of docs/reference/dead-letters.md for dead-letter queues.
 
 // LettersSuffix ends the name of each dead-letter queue.
 const LettersSuffix = "-letters"

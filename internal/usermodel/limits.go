@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The charges of docs/operate/quotas.md, and the share of its quota down to which a tenant may stay refused.
+// The charges of docs/reference/resources.md, and the share of its quota down to which a tenant may stay refused.
 const (
 	messageCharge = 48
 	recordCharge  = 64

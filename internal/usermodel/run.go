@@ -1,4 +1,4 @@
-// Package usermodel checks a fleet against docs/message-life.md, through the public API alone. Its one rule:
+// Package usermodel checks a fleet against docs/reference/message-life.md, through the public API alone. Its one rule:
 // an acknowledged message is delivered to every group that should have it, or is still listed, or was ended by an ack,
 // by a removal that named it, or by a limit or time that the user set and that this message really passed (ends.go).
 //

@@ -56,7 +56,8 @@ func TestTheNameSaysWhatANumberCounts(t *testing.T) {
 		return ParseNumber(name, text)
 	}
 	accepts(t, named, map[string]uint64{
-		"max-bytes=1kB": 1000, "size=1KiB": 1024, "bytes_per_second=1MB/s": 1e6, "publish_rate=60/min": 1, "max=1e3": 1000,
+		"max-bytes=1kB": 1000, "size=1KiB": 1024, "bytes_per_second=1MB/s": 1e6, "publish_rate=60/min": 1,
+		"max=1e3": 1000,
 	})
 	refuses(t, named, map[string]string{"max=1kB": "not a count", "max=1/s": "not a count", "size=1/s": "not a size"})
 }

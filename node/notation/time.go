@@ -62,7 +62,8 @@ func timeOrDuration(text string, now time.Time, direction time.Duration, example
 	}
 	d, err := ParseDuration(text)
 	if d < 0 || err != nil && !durationPart.MatchString(text) {
-		return time.Time{}, refuse(text, "is not a time: say how long %s, or write a time such as %s", example, timeForms)
+		return time.Time{}, refuse(text, "is not a time: say how long %s, or write a time such as %s",
+			example, timeForms)
 	}
 	return now.Add(direction * d), err
 }

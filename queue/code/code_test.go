@@ -226,7 +226,7 @@ know. The client shows that code as ` + "`UNKNOWN(0x....)`" + `, and treats it a
 
 The tables give the gRPC and HTTP status of a call that fails with the effect *none*. With the effect *maybe*, every
 code except INTERNAL is returned as DEADLINE_EXCEEDED and 504. See
-[what a proxy may repeat](../use/http-api.md#proxies-and-balancers).
+[what a proxy may repeat](../use/http-api.md#proxies-and-load-balancers).
 `)
 	for _, s := range segments {
 		fmt.Fprintf(&b, "\n## %s (0x%04x–0x%04x)\n\n", s.title, uint16(s.first), uint16(s.last))

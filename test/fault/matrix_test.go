@@ -20,7 +20,7 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// matrixRow is a row of the table in docs/availability.md.
+// matrixRow is a row of the table in docs/reference/failures.md.
 type matrixRow struct{ queue, down, publish, copies, state, deliver string }
 
 // matrixRows reads the table of the page.
@@ -45,8 +45,8 @@ func matrixRows(t *testing.T) []matrixRow {
 	return rows
 }
 
-// TestFaultMatrix takes the hosts of two full replicas and a witness down as each row of docs/reference/failures.md says, and sees
-// exactly what the row promises.
+// TestFaultMatrix takes the hosts of two full replicas and a witness down as each row of docs/reference/failures.md
+// says, and sees exactly what the row promises.
 func TestFaultMatrix(t *testing.T) {
 	rig.NeedsProcesses(t)
 	t.Parallel()

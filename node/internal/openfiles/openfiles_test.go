@@ -23,7 +23,7 @@ func TestBudget(t *testing.T) {
 	require.True(t, b.Take(Clients))
 	b.Cancel("b")
 	b.Reserve("a", 3)
-	for _, row := range [][2]int{{256, 68}, {4096, 3488}, {65536, 63800}} { // as in docs/operate/resources.md
+	for _, row := range [][2]int{{256, 68}, {4096, 3488}, {65536, 63800}} { // as in docs/reference/resources.md
 		limit = row[0]
 		require.Equal(t, row[1], b.Usage().MaxClients)
 	}

@@ -1,4 +1,4 @@
-// Package sqs serves the API of Amazon SQS on the API port. docs/use/sqs.md has the rules that users see, and
+// Package sqs serves the API of Amazon SQS on the API port. docs/reference/sqs.md has the rules that users see, and
 // node/DESIGN.md#sqs the reasons.
 //
 // The front only translates. Messages go through the handlers of tierq.v1, with the consumer group $default. Whatever

@@ -16,7 +16,8 @@ import (
 const progressWithin = 10 * sec
 
 // progress hits one host at a time, for longer than a user may wait. The other hosts are then a healthy, connected
-// majority with a current full replica, so producers and consumers must go on (docs/availability.md#a-sick-host).
+// majority with a current full replica, so producers and consumers must go on
+// (docs/availability.md#a-host-is-slow-or-hangs).
 func progress(r *run) {
 	u := newUsers(newFleet(r, r.anySettings("FFW", "FFW", "FFW", "FFF", "FFF", "FFWF", "FFFFF")))
 	u.oneAtATime = true

@@ -1448,7 +1448,7 @@ type FleetEvent struct {
 	// A host's events are numbered from 1 since its process started.
 	Seq        uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	TimeUnixMs uint64 `protobuf:"varint,2,opt,name=time_unix_ms,json=timeUnixMs,proto3" json:"time_unix_ms,omitempty"`
-	// A stable name, see docs/operate/monitor.md.
+	// A stable name, see docs/reference/events.md.
 	Event string `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
 	Text  string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	// 0 if the event is about no shard. A shard without a queue is the catalog, or belongs to a deleted queue.

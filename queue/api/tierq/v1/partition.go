@@ -4,8 +4,8 @@ package tierqv1
 const MaxPartitions = 64
 
 // PartitionOfKey returns the partition, below n, of a message with this ordering key in a queue of n partitions; n is at
-// least 1. It is part of the format (docs/use/http-api.md): clients and hosts of all versions choose alike, or a key
-// would lose its order.
+// least 1. It is part of the format (docs/reference/protocol.md): clients and hosts of all versions choose alike, or a
+// key would lose its order.
 func PartitionOfKey(key []byte, n uint32) uint32 {
 	// FNV-1a, and a finalizer: the low bits of FNV-1a alone depend on the low bits of the key's bytes only.
 	h := uint64(14695981039346656037)

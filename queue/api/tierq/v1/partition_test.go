@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The partition of a key never changes: these are the vectors of docs/use/http-api.md.
+// The partition of a key never changes: these are the vectors of docs/reference/protocol.md.
 func TestPartitionOfKeyGolden(t *testing.T) {
 	for _, v := range []struct {
 		key  string

@@ -1763,9 +1763,9 @@ type PublishRequest struct {
 	Atomic     bool `protobuf:"varint,7,opt,name=atomic,proto3" json:"atomic,omitempty"`
 	// Refuses the publish unless this is the partition's last address.
 	ExpectedLastAddress *uint64 `protobuf:"varint,8,opt,name=expected_last_address,json=expectedLastAddress,proto3,oneof" json:"expected_last_address,omitempty"`
-	// If absent, the host chooses the partition (see docs/use/http-api.md): by key, else by dedup id, else the next one
-	// for the whole batch. A queue with several partitions requires this field with a producer id, because seqs count per
-	// partition, and with expected_last_address. An atomic batch must fit one partition.
+	// If absent, the host chooses the partition (see docs/reference/protocol.md): by key, else by dedup id, else the next
+	// one for the whole batch. A queue with several partitions requires this field with a producer id, because seqs count
+	// per partition, and with expected_last_address. An atomic batch must fit one partition.
 	Partition     *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2972,8 +2972,8 @@ func (x *Group) GetSifting() bool {
 	return false
 }
 
-// GroupAccount counts a group's unfinished messages by state; docs/message-life.md defines the states. The first five
-// counts add up to Group.unfinished.
+// GroupAccount counts a group's unfinished messages by state; docs/reference/message-life.md defines the states. The
+// first five counts add up to Group.unfinished.
 type GroupAccount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A receive may get them now, unless the group is paused or at a limit.
