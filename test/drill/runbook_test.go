@@ -54,7 +54,7 @@ func TestRunbookForm(t *testing.T) {
 		for _, b := range s.Blocks {
 			blocks++
 			require.True(t, run[s.ID+"/"+b.Name], "%s: no drill runs block %q", s.ID, b.Name)
-			verified = verified || b.Part == "Over"
+			verified = verified || b.Part == "Verify"
 			for _, c := range b.Commands {
 				variable := regexp.MustCompile(`\$([A-Za-z_]+)`)
 				for _, m := range variable.FindAllStringSubmatch(c.Text+" "+c.Want.Text, -1) {

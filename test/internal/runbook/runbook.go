@@ -40,7 +40,7 @@ type Command struct {
 }
 
 // Parts are the parts of every section, in their order.
-var Parts = []string{"Alert", "Meaning", "Already done", "Do", "Over"}
+var Parts = []string{"Alert", "Meaning", "Automatic response", "What to do", "Verify"}
 
 var (
 	anchorLine  = regexp.MustCompile(`^<a id="(rb-\d+)"></a>$`)

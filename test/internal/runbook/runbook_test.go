@@ -8,15 +8,15 @@ import (
 )
 
 func TestParseRunbook(t *testing.T) {
-	page := "# R\n\n<a id=\"rb-9\"></a>\n\n## RB-9 Title\n\n**Alert.** `TierQX`.\n\n**Over** when\n\n" +
+	page := "# R\n\n<a id=\"rb-9\"></a>\n\n## RB-9 Title\n\n**Alert.** `TierQX`.\n\n**Verify.** It\n\n" +
 		"```sh over\ntierq x $A   # every row: A 1, B two words\ntierq y\n```\n"
 	got, err := Parse(page)
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.Equal(t, "RB-9", got[0].ID)
-	require.Equal(t, []string{"Alert", "Over"}, got[0].Order)
+	require.Equal(t, []string{"Alert", "Verify"}, got[0].Order)
 	b := got[0].Block(t, "over")
-	require.Equal(t, "Over", b.Part)
+	require.Equal(t, "Verify", b.Part)
 	require.Equal(t, "tierq x $A", b.Commands[0].Text)
 	require.Equal(t, "every row: A 1, B two words", b.Commands[0].Want.Text)
 	require.Equal(t, Expectation{}, b.Commands[1].Want)
@@ -25,7 +25,7 @@ func TestParseRunbook(t *testing.T) {
 		strings.Replace(page, "```sh over", "```sh", 1):                          "name",
 		strings.Replace(page, "```sh over", "```", 1):                            "sh NAME",
 		strings.Replace(page, "every row", "each row", 1):                        "each row",
-		strings.Replace(page, "**Alert.** `TierQX`.\n\n**Over** when\n", "x", 1): "stands in a part",
+		strings.Replace(page, "**Alert.** `TierQX`.\n\n**Verify.** It\n", "x", 1): "stands in a part",
 	} {
 		_, err := Parse(bad)
 		require.ErrorContains(t, err, want)
