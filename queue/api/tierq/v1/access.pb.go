@@ -24,24 +24,25 @@ const (
 type Tenant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 0: no limit.
+	// The maximum number of queues. 0 means no limit.
 	MaxQueues uint32 `protobuf:"varint,2,opt,name=max_queues,json=maxQueues,proto3" json:"max_queues,omitempty"`
-	// Messages a second through each host; 0: no limit.
+	// The maximum number of messages published per second through each host. 0 means no limit.
 	PublishRate uint32 `protobuf:"varint,3,opt,name=publish_rate,json=publishRate,proto3" json:"publish_rate,omitempty"`
 	Queues      uint32 `protobuf:"varint,4,opt,name=queues,proto3" json:"queues,omitempty"`
-	// The limit of charged_bytes, enforced within about a second; 0: no limit.
+	// The limit on charged_bytes, which is enforced within about a second. 0 means no limit.
 	MaxBytes uint64 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// The bodies, headers and keys that its queues store, as the host that answers has heard.
+	// The size of the bodies, headers and keys in the tenant's queues, as last reported to the answering host.
 	StoredBytes uint64 `protobuf:"varint,6,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
-	// PutTenant keeps each of these four quotas if its field is absent; 0: the default. Partitions count in the whole
-	// fleet, the others on each host.
+	// If one of these four fields is absent, PutTenant leaves that quota unchanged. 0 means the default. Partitions are
+	// counted across the whole fleet. Groups, leases and streams are counted on each host.
 	MaxPartitions *uint32 `protobuf:"varint,7,opt,name=max_partitions,json=maxPartitions,proto3,oneof" json:"max_partitions,omitempty"`
 	MaxGroups     *uint32 `protobuf:"varint,8,opt,name=max_groups,json=maxGroups,proto3,oneof" json:"max_groups,omitempty"`
 	MaxLeases     *uint32 `protobuf:"varint,9,opt,name=max_leases,json=maxLeases,proto3,oneof" json:"max_leases,omitempty"`
 	MaxStreams    *uint32 `protobuf:"varint,10,opt,name=max_streams,json=maxStreams,proto3,oneof" json:"max_streams,omitempty"`
-	// What counts against max_bytes: stored_bytes, and an overhead for each message, dedup id and other record.
+	// The bytes that count against max_bytes: stored_bytes plus an overhead for each message, dedup id and other record.
 	ChargedBytes uint64 `protobuf:"varint,11,opt,name=charged_bytes,json=chargedBytes,proto3" json:"charged_bytes,omitempty"`
-	// Only in ListTenants. Groups, leases and streams are those of the host on which the tenant has the most.
+	// Set only by ListTenants. For groups, leases and streams, the numbers come from the host on which the tenant has the
+	// most.
 	Partitions    *QuotaUse `protobuf:"bytes,12,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	Groups        *QuotaUse `protobuf:"bytes,13,opt,name=groups,proto3" json:"groups,omitempty"`
 	Leases        *QuotaUse `protobuf:"bytes,14,opt,name=leases,proto3" json:"leases,omitempty"`
@@ -188,7 +189,7 @@ func (x *Tenant) GetStreams() *QuotaUse {
 type QuotaUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Used  uint32                 `protobuf:"varint,1,opt,name=used,proto3" json:"used,omitempty"`
-	// The quota in force, which may be a default; 0: no limit.
+	// The quota in force, which may be a default. 0 means no limit.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,17 +483,19 @@ type Token struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// produce, consume, admin, operator: for all queues of the tenant. A token has either roles or grants.
+	// Any of produce, consume, admin and operator. Roles apply to all queues of the tenant. A token has either roles or
+	// grants.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	// A name that says what the token is for.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// The token also signs SQS requests. An operator's token cannot.
+	// True if the token can also sign SQS requests. An operator's token cannot sign them.
 	Sqs bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`
-	// The name of such a token in an AWS signature. Ignored by CreateToken.
+	// The id that identifies an SQS token in an AWS signature. CreateToken ignores this field.
 	AccessKeyId string `protobuf:"bytes,6,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
-	// Up to 32 of ROLE:QUEUE, such as produce:orders. A final * stands for any rest of a name.
+	// Up to 32 entries of the form ROLE:QUEUE, such as produce:orders. A trailing * matches the rest of a queue name.
 	Grants []string `protobuf:"bytes,7,rep,name=grants,proto3" json:"grants,omitempty"`
-	// From then on the token gets TOKEN_EXPIRED; 0: never. At most 3,660 days ahead.
+	// The time from which the token is refused with TOKEN_EXPIRED, at most 3,660 days ahead. 0 means that the token never
+	// expires.
 	ExpiresUnixMs uint64 `protobuf:"varint,8,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -666,7 +669,7 @@ func (x *ListTokensResponse) GetTokens() []*Token {
 
 type CreateTokenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Without id; tenant empty: the default one.
+	// The token to create, without an id. An empty tenant means the default tenant.
 	Token         *Token `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -712,12 +715,13 @@ func (x *CreateTokenRequest) GetToken() *Token {
 type CreateTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Shown once.
+	// The token's secret, which is shown only once.
 	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	// The credentials for an AWS SDK, if the token was made with sqs. The secret is shown once.
 	AccessKeyId     string `protobuf:"bytes,3,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	SecretAccessKey string `protobuf:"bytes,4,opt,name=secret_access_key,json=secretAccessKey,proto3" json:"secret_access_key,omitempty"`
-	// As in the request. A host that leaves these out has ignored them: revoke its token.
+	// The values from the request. If a host leaves these fields out, the host has ignored them, and you should revoke
+	// the new token.
 	Grants        []string `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`
 	ExpiresUnixMs uint64   `protobuf:"varint,6,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields

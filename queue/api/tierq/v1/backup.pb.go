@@ -23,11 +23,12 @@ const (
 
 type HoldLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A random number, and not 0.
+	// A random number other than 0.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The queues that are not saved yet; at most 64. None: all of the tenant.
+	// The queues that have not been saved yet, at most 64. If empty, the hold covers all queues of the tenant.
 	HeldQueues []string `protobuf:"bytes,2,rep,name=held_queues,json=heldQueues,proto3" json:"held_queues,omitempty"`
-	// 0 begins the hold. A renewal gives the number of the first answer, and gets MUTATION_FENCED if the hold has ended.
+	// 0 begins the hold. To renew the hold, pass the value of since from the first answer. A renewal is refused with
+	// MUTATION_FENCED if the hold has ended.
 	Since uint64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
 	// Ends the hold.
 	End           bool `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The progress of a round, and in phase done its result.
+// The progress of a round. In the phase done, the message also holds the round's result.
 type CheckRound struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -33,7 +33,7 @@ type CheckRound struct {
 	Phase string `protobuf:"bytes,5,opt,name=phase,proto3" json:"phase,omitempty"`
 	// equal, not_compared, divergent, divergent_undecided or flawed; empty before phase diff.
 	Verdict string `protobuf:"bytes,6,opt,name=verdict,proto3" json:"verdict,omitempty"`
-	// With divergent_undecided: the host at which leadership and homes gather.
+	// If the verdict is divergent_undecided, the host to which the leadership and the homes move.
 	ServingHost   uint64            `protobuf:"varint,7,opt,name=serving_host,json=servingHost,proto3" json:"serving_host,omitempty"`
 	Replicas      []*CheckedReplica `protobuf:"bytes,8,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -135,12 +135,12 @@ type CheckedReplica struct {
 	Reason  string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The fleet repairs this wrong replica automatically.
 	Heal bool `protobuf:"varint,5,opt,name=heal,proto3" json:"heal,omitempty"`
-	// The Merkle root in hex, which is another hash than ShardDigest's; empty if the replica gave none.
+	// The Merkle root in hex, which is not the same hash as ShardDigest returns. Empty if the replica reported no root.
 	Root string `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"`
 	Keys uint64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
-	// Phase inspect reads the state again, so read_bytes can pass size_bytes.
+	// The phase inspect reads the state again, so read_bytes can exceed size_bytes.
 	ReadBytes uint64 `protobuf:"varint,8,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
-	// An estimate until root is set.
+	// The size is an estimate until root is set.
 	SizeBytes     uint64 `protobuf:"varint,9,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -351,7 +351,7 @@ type AwaitCheckRequest struct {
 	// The host and the round's id, as BeginCheck returned them.
 	Host    uint64 `protobuf:"varint,3,opt,name=host,proto3" json:"host,omitempty"`
 	RoundId uint64 `protobuf:"varint,4,opt,name=round_id,json=roundId,proto3" json:"round_id,omitempty"`
-	// 0 to 20,000.
+	// How long to wait, from 0 to 20,000.
 	WaitMs        uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -424,7 +424,7 @@ func (x *AwaitCheckRequest) GetWaitMs() uint32 {
 
 type AwaitCheckResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent if the round's host is silent or has forgotten the round: begin again.
+	// Absent if the round's host does not respond or has forgotten the round. In that case, call BeginCheck again.
 	Round         *CheckRound `protobuf:"bytes,1,opt,name=round,proto3" json:"round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -593,17 +593,18 @@ type ReplicaStanding struct {
 	Index uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	// The fleet repairs this quarantined replica automatically.
 	Heal bool `protobuf:"varint,6,opt,name=heal,proto3" json:"heal,omitempty"`
-	// Leadership and homes gather at this disputed replica.
+	// True if the leadership and the homes move to this disputed replica.
 	Serving bool `protobuf:"varint,7,opt,name=serving,proto3" json:"serving,omitempty"`
-	// When the replica was last compared; 0: never.
+	// When the replica was last compared. 0 means never.
 	ComparedUnixMs uint64 `protobuf:"varint,8,opt,name=compared_unix_ms,json=comparedUnixMs,proto3" json:"compared_unix_ms,omitempty"`
-	// When the replica was last read back from disk; 0: never.
+	// When the replica was last read back from disk. 0 means never.
 	ScrubbedUnixMs uint64 `protobuf:"varint,9,opt,name=scrubbed_unix_ms,json=scrubbedUnixMs,proto3" json:"scrubbed_unix_ms,omitempty"`
 	// The replica has needed a comparison for three intervals.
 	Overdue bool `protobuf:"varint,10,opt,name=overdue,proto3" json:"overdue,omitempty"`
-	// Why the replica's host did not answer. The times are then unknown, and the standing is the last reported.
+	// The reason why the replica's host did not answer. The times are then unknown, and standing is the last value that
+	// was reported.
 	Error string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
-	// Absent unless the replica catches up.
+	// Present only while the replica is catching up.
 	CatchUp       *CatchUp `protobuf:"bytes,12,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -727,7 +728,7 @@ type ShardDiffRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The most keys to return, up to 1,000; 0 means 100.
+	// The maximum number of keys to return, up to 1,000. 0 means 100.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -789,9 +790,9 @@ type ShardDiffResponse struct {
 	// Absent if no host that answered has evidence of a difference.
 	Round       *CheckRound      `protobuf:"bytes,1,opt,name=round,proto3" json:"round,omitempty"`
 	Differences []*KeyDifference `protobuf:"bytes,2,rep,name=differences,proto3" json:"differences,omitempty"`
-	// How many further keys the limit or the answer's size has left out.
+	// The number of further keys that were left out because of the limit or the size of the answer.
 	Omitted uint32 `protobuf:"varint,3,opt,name=omitted,proto3" json:"omitted,omitempty"`
-	// Why keys may differ that neither differences nor omitted counts.
+	// If set, more keys may differ than the fields differences and omitted account for. The text gives the reason.
 	Incomplete    string `protobuf:"bytes,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1155,7 +1156,7 @@ func (x *ListCatchUpsRequest) GetOwnTenant() bool {
 
 type ListCatchUpsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 1,000, the waiting replicas last.
+	// At most 1,000 entries. The waiting replicas come last.
 	CatchUps      []*CatchUp `protobuf:"bytes,1,rep,name=catch_ups,json=catchUps,proto3" json:"catch_ups,omitempty"`
 	Omitted       uint32     `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1224,7 +1225,7 @@ type CatchUp struct {
 	MissingBytes uint64 `protobuf:"varint,10,opt,name=missing_bytes,json=missingBytes,proto3" json:"missing_bytes,omitempty"`
 	// The part of missing_bytes that has arrived.
 	FetchedBytes uint64 `protobuf:"varint,11,opt,name=fetched_bytes,json=fetchedBytes,proto3" json:"fetched_bytes,omitempty"`
-	// What the replica had on its disk already.
+	// The bytes that the replica already had on its disk.
 	ReusedBytes    uint64           `protobuf:"varint,12,opt,name=reused_bytes,json=reusedBytes,proto3" json:"reused_bytes,omitempty"`
 	BytesPerSecond uint64           `protobuf:"varint,13,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	Sources        []*CatchUpSource `protobuf:"bytes,14,rep,name=sources,proto3" json:"sources,omitempty"`

@@ -61,9 +61,10 @@ type ListHostsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hosts []*FleetHost           `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	Moves []*ReplicaMove         `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`
-	// How long a host may be unreachable before the fleet rebuilds its replicas on other hosts; 0: never.
+	// How long a host may be unreachable before the fleet rebuilds its replicas on other hosts. 0 means that the fleet
+	// never does so.
 	RepairAfterMs uint64 `protobuf:"varint,3,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
-	// The hosts whose repair is paused, and with repair_after_ms those that are silent.
+	// The hosts whose repair is paused. If repair_after_ms is set, the list also includes the silent hosts.
 	Repairs []*HostRepair `protobuf:"bytes,4,rep,name=repairs,proto3" json:"repairs,omitempty"`
 	// The layout of a queue that is created without a layout of its own.
 	NewReplicas  uint32 `protobuf:"varint,5,opt,name=new_replicas,json=newReplicas,proto3" json:"new_replicas,omitempty"`
@@ -243,7 +244,7 @@ type FleetHost struct {
 	Alive bool   `protobuf:"varint,4,opt,name=alive,proto3" json:"alive,omitempty"`
 	// The host's replicas, including those that it has yet to remove.
 	Replicas uint32 `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// Partitions of queues, and the catalog, that it leads.
+	// The number of queue partitions that the host leads. The catalog also counts as one.
 	Leaders uint32 `protobuf:"varint,6,opt,name=leaders,proto3" json:"leaders,omitempty"`
 	Domain  string `protobuf:"bytes,7,opt,name=domain,proto3" json:"domain,omitempty"`
 	Api     string `protobuf:"bytes,8,opt,name=api,proto3" json:"api,omitempty"`
@@ -259,7 +260,8 @@ type FleetHost struct {
 	ColdComparing bool   `protobuf:"varint,15,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
 	Health        string `protobuf:"bytes,16,opt,name=health,proto3" json:"health,omitempty"`
 	HealthCause   string `protobuf:"bytes,17,opt,name=health_cause,json=healthCause,proto3" json:"health_cause,omitempty"`
-	// Those of replicas that no partition uses any more. The host removes their data when it runs.
+	// How many of the replicas counted in the field replicas are no longer used by any partition. The host removes their
+	// data when the host is running.
 	RetiredReplicas uint32 `protobuf:"varint,18,opt,name=retired_replicas,json=retiredReplicas,proto3" json:"retired_replicas,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -425,17 +427,18 @@ func (x *FleetHost) GetRetiredReplicas() uint32 {
 type ReplicaMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// Empty: the catalog.
+	// If empty, the replica belongs to the catalog.
 	Queue     string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Partition uint32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	Replica   uint64 `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
 	FromHost  uint64 `protobuf:"varint,5,opt,name=from_host,json=fromHost,proto3" json:"from_host,omitempty"`
 	// 0 if no host can take the replica; reason says why.
 	ToHost uint64 `protobuf:"varint,6,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
-	// The current step: add, catch-up, leave, remove or undo; yield, clear or wipe if the old replica leaves first; or
-	// planned or blocked.
+	// The current step: add, catch-up, leave, remove or undo. If the old replica leaves first, the step can be yield,
+	// clear or wipe. A move that is not running is planned or blocked.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
-	// lost, damaged, quarantined, rebuild, draining, balance, replicate, layout, or silent; of the catalog also voters.
+	// The cause of the move: lost, damaged, quarantined, rebuild, draining, balance, replicate, layout or silent. For the
+	// catalog, the cause can also be voters.
 	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The queue's tenant.
@@ -546,7 +549,7 @@ func (x *ReplicaMove) GetTenant() string {
 
 type RebuildReplicaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 is the catalog.
+	// Shard 1 is the catalog.
 	Shard         uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Host          uint64 `protobuf:"varint,2,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -635,7 +638,7 @@ func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
 
 type CreateJoinTokenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How long it can be used; 0: an hour. At most 7 days.
+	// How long the token can be used, at most 7 days. 0 means one hour.
 	TtlMs         uint64 `protobuf:"varint,1,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -680,7 +683,7 @@ func (x *CreateJoinTokenRequest) GetTtlMs() uint64 {
 
 type CreateJoinTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Shown once.
+	// The token is shown only once.
 	Token         string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	ExpiresMs     uint64 `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -823,7 +826,8 @@ func (*DrainHostResponse) Descriptor() ([]byte, []int) {
 type RemoveHostRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// The host is gone for good. Its replicas are replaced without it, and then the host is removed.
+	// Declares that the host is permanently gone. The fleet replaces the host's replicas without its help, and then
+	// removes the host.
 	Lost          bool `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -966,11 +970,11 @@ type RebalanceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The remaining moves, including those that this call has started.
 	Moves []*ReplicaMove `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
-	// How many were begun.
+	// The number of moves that this call has started.
 	Started uint32 `protobuf:"varint,2,opt,name=started,proto3" json:"started,omitempty"`
-	// How many are under way in the fleet.
+	// The number of moves that are running in the fleet.
 	UnderWay uint32 `protobuf:"varint,3,opt,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`
-	// Leaders that should be elsewhere; each takes a MoveLeader.
+	// The leaders that should move to another host. Each of these moves requires a MoveLeader call.
 	Leaders       []*LeaderMove `protobuf:"bytes,4,rep,name=leaders,proto3" json:"leaders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1265,8 +1269,8 @@ type AcceptClockResponse struct {
 	// The host's wall clock, and the time that the host used before the call.
 	WallUnixMs   uint64 `protobuf:"varint,2,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
 	GoesByUnixMs uint64 `protobuf:"varint,3,opt,name=goes_by_unix_ms,json=goesByUnixMs,proto3" json:"goes_by_unix_ms,omitempty"`
-	// How far the median clock of the reachable hosts, including this one, is ahead of this host's wall clock, and the
-	// number of other hosts in that median.
+	// offset_ms is how far the median clock of the reachable hosts, including this host, is ahead of this host's wall
+	// clock. asked is the number of other hosts in that median.
 	OffsetMs int64  `protobuf:"zigzag64,4,opt,name=offset_ms,json=offsetMs,proto3" json:"offset_ms,omitempty"`
 	Asked    uint32 `protobuf:"varint,5,opt,name=asked,proto3" json:"asked,omitempty"`
 	// The host distrusted its wall clock before the call.
@@ -1358,14 +1362,14 @@ func (x *AcceptClockResponse) GetAccepted() bool {
 type ListEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// Only events after this number; 0: all.
+	// Returns only the events after this number. 0 means all events.
 	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	// The maximum number of events, of which the newest are returned; 0 means 100. At most 2,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Only the events of this queue of the caller's tenant, or only the events with this name.
 	Queue string `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
 	Event string `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`
-	// Leave out the events of partitions that are not of the caller's tenant.
+	// Leaves out the events of partitions that do not belong to the caller's tenant.
 	OwnTenant     bool `protobuf:"varint,6,opt,name=own_tenant,json=ownTenant,proto3" json:"own_tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1559,8 +1563,8 @@ type ListEventsResponse struct {
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
 	// Oldest first.
 	Events []*FleetEvent `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
-	// The number of the host's newest event, whatever the request selects. Send it as after in the next call. It
-	// decreases if the host has restarted.
+	// The number of the host's newest event, regardless of what the request selects. Pass this number as after in the
+	// next call. The number decreases if the host has restarted.
 	Newest        uint64 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

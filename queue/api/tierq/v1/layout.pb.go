@@ -21,13 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// LayoutChange without replicas and without cancel changes nothing, and only reports how much is left.
+// LayoutChange describes the requested change. If neither replicas nor cancel is set, the call changes nothing and only
+// reports how much work is left.
 type LayoutChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 3 or 5 without a witness, or 2 with 1 witness.
 	Replicas  uint32 `protobuf:"varint,1,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32 `protobuf:"varint,2,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
-	// Gives each queue its former layout again, unless all its partitions have the new one. Not with replicas.
+	// Returns each queue to its former layout, unless all of its partitions already have the new layout. Cannot be
+	// combined with replicas.
 	Cancel bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	// Changes nothing, and reports what each host would get and lose.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -189,21 +191,22 @@ func (x *ChangeFleetLayoutRequest) GetChange() *LayoutChange {
 	return nil
 }
 
-// ChangeLayoutResponse describes the fleet after the call; in a dry run, as it would be.
+// ChangeLayoutResponse describes the fleet after the call. In a dry run, the response describes the fleet as it would
+// be.
 type ChangeLayoutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The layout of the queue, or of new queues.
 	Replicas  uint32 `protobuf:"varint,1,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32 `protobuf:"varint,2,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
-	// The queues to which this call has given another layout.
+	// The number of queues whose layout this call has changed.
 	Queues uint32 `protobuf:"varint,3,opt,name=queues,proto3" json:"queues,omitempty"`
-	// The partitions that do not have their queue's layout yet. 0: the change is done.
+	// The number of partitions that do not have their queue's layout yet. 0 means that the change is done.
 	PartitionsLeft uint32 `protobuf:"varint,4,opt,name=partitions_left,json=partitionsLeft,proto3" json:"partitions_left,omitempty"`
-	// The moves of those partitions that are under way. Not in a dry run.
+	// The running replica moves of the partitions counted in partitions_left. Not set in a dry run.
 	Moves []*ReplicaMove `protobuf:"bytes,5,rep,name=moves,proto3" json:"moves,omitempty"`
 	// Why some partition cannot continue now; empty if nothing is known to stop any.
 	Blocked string `protobuf:"bytes,6,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	// Only in a dry run: the hosts that would get or lose replicas, by id.
+	// The hosts that would gain or lose replicas, sorted by id. Set only in a dry run.
 	Hosts         []*LayoutForecast `protobuf:"bytes,7,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -297,11 +300,12 @@ type LayoutForecast struct {
 	// What the host would receive, and what it would delete.
 	BytesAdded   uint64 `protobuf:"varint,5,opt,name=bytes_added,json=bytesAdded,proto3" json:"bytes_added,omitempty"`
 	BytesRemoved uint64 `protobuf:"varint,6,opt,name=bytes_removed,json=bytesRemoved,proto3" json:"bytes_removed,omitempty"`
-	// The free space that the host needs above low_space_bytes: bytes_added, and the largest states a second time.
+	// The free space that the host needs above low_space_bytes. This is bytes_added plus room for a second copy of the
+	// largest replica states.
 	RoomNeeded uint64 `protobuf:"varint,7,opt,name=room_needed,json=roomNeeded,proto3" json:"room_needed,omitempty"`
-	// The host is reachable and has that room.
+	// True if the host gets no new replicas, or is reachable and has the free space given in room_needed.
 	Fits bool `protobuf:"varint,8,opt,name=fits,proto3" json:"fits,omitempty"`
-	// The host's free space above low_space_bytes. Only an operator is told.
+	// The host's free space above low_space_bytes. Returned only to an operator.
 	Room          uint64 `protobuf:"varint,9,opt,name=room,proto3" json:"room,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -403,7 +407,7 @@ func (x *LayoutForecast) GetRoom() uint64 {
 type PauseRepairRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
-	// From now; 1 second to 30 days. Not with cancel.
+	// The length of the pause, counted from now: 1 second to 30 days. Cannot be combined with cancel.
 	ForMs uint64 `protobuf:"varint,2,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
 	// Ends the pause.
 	Cancel        bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
@@ -464,7 +468,7 @@ func (x *PauseRepairRequest) GetCancel() bool {
 
 type PauseRepairResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 0 after a cancel.
+	// The time when the pause ends. 0 after a cancel.
 	UntilUnixMs uint64 `protobuf:"varint,1,opt,name=until_unix_ms,json=untilUnixMs,proto3" json:"until_unix_ms,omitempty"`
 	// As in ListHostsResponse.
 	RepairAfterMs uint64 `protobuf:"varint,2,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`

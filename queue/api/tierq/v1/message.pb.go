@@ -92,9 +92,9 @@ type Act int32
 
 const (
 	Act_ACT_UNSPECIFIED Act = 0
-	// Ends a backoff, or with take_held a lease, and counts no attempt. A dead letter is redriven.
+	// Ends a message's backoff, or its lease if take_held is set, and counts no attempt. A dead letter is redriven.
 	Act_ACT_RETRY Act = 1
-	// Finishes the message for good, a dead letter too.
+	// Finishes the message permanently, even if the message is a dead letter.
 	Act_ACT_REMOVE Act = 2
 	// Moves the message to the dead letters.
 	Act_ACT_BURY Act = 3
@@ -152,15 +152,15 @@ func (Act) EnumDescriptor() ([]byte, []int) {
 type MessageQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// At most 8, with 4 KiB in all.
+	// At most 8 headers, with at most 4 KiB in total.
 	Headers []*Header `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty"`
 	Filter  *Filter   `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
-	// A part of the body; at most 255 bytes.
+	// Text that the body must contain, at most 255 bytes.
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	// The message was published at or after since, and before until; 0: no bound.
+	// The message was published at or after since_unix_ms, and before until_unix_ms. 0 means no bound.
 	SinceUnixMs uint64 `protobuf:"varint,5,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
 	UntilUnixMs uint64 `protobuf:"varint,6,opt,name=until_unix_ms,json=untilUnixMs,proto3" json:"until_unix_ms,omitempty"`
-	// One of these states. This condition and the next two are about the request's group.
+	// The message is in one of these states. This condition and the next two refer to the request's group.
 	States []MessageState `protobuf:"varint,7,rep,packed,name=states,proto3,enum=tierq.v1.MessageState" json:"states,omitempty"`
 	// The reason of the last failure has this prefix.
 	ReasonPrefix string `protobuf:"bytes,8,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
@@ -266,9 +266,10 @@ func (x *MessageQuery) GetConsumer() string {
 type FindMessagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition.
+	// If absent, the call searches all partitions in turn, beginning with from_partition.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Gives each message its standing in this group. Empty: no group, or $default if the query is about a group.
+	// The group for which each message's state is reported. If empty, no group is used, unless the query has a condition
+	// about a group. In that case $default is used.
 	Group         string        `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	Query         *MessageQuery `protobuf:"bytes,4,opt,name=query,proto3" json:"query,omitempty"`
 	FromPartition uint32        `protobuf:"varint,5,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
@@ -276,7 +277,7 @@ type FindMessagesRequest struct {
 	FromAddress uint64 `protobuf:"varint,6,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Bodies are truncated to this many bytes; absent means whole.
+	// Bodies are truncated to this many bytes. If absent, whole bodies are returned.
 	MaxBodyBytes *uint32 `protobuf:"varint,8,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
 	// Only the messages that are kept because no group's filter matches them.
 	Unmatched     bool `protobuf:"varint,9,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
@@ -377,7 +378,7 @@ func (x *FindMessagesRequest) GetUnmatched() bool {
 	return false
 }
 
-// FoundMessage is a message, and its standing in the group of the request.
+// FoundMessage is a message together with its state in the request's group.
 type FoundMessage struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *BrowsedMessage        `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -387,7 +388,7 @@ type FoundMessage struct {
 	Reason   string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The end of the backoff of a retrying message.
 	NotBeforeUnixMs uint64 `protobuf:"varint,5,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
-	// The holder of a message in flight, if the holder has a name.
+	// The consumer that has leased the message, if the message is in flight and the consumer has a name.
 	Consumer      string `protobuf:"bytes,6,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -469,7 +470,7 @@ type FindMessagesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Messages      []*FoundMessage        `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	NextPartition uint32                 `protobuf:"varint,2,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
-	// Continue from here; 0: the end.
+	// The address to continue from. 0 means that nothing is left.
 	NextAddress uint64 `protobuf:"varint,3,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	// The messages that this call has read.
 	Searched uint64 `protobuf:"varint,4,opt,name=searched,proto3" json:"searched,omitempty"`
@@ -547,13 +548,15 @@ func (x *FindMessagesResponse) GetProgress() float64 {
 type ActOnMessagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition. Addresses need it if there are several.
+	// If absent, the call goes through all partitions in turn, beginning with from_partition. Required with addresses if
+	// the queue has several partitions.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Empty means $default.
 	Group string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	Act   Act    `protobuf:"varint,4,opt,name=act,proto3,enum=tierq.v1.Act" json:"act,omitempty"`
-	// Either at most 1,000 addresses, or a query. The empty query matches all. A query without states leaves dead letters
-	// out, and for a retry matches only messages that are retrying or in flight.
+	// Give either a list of at most 1,000 addresses, or a query. An empty query matches all messages. However, a query
+	// without states leaves out dead letters, and for a retry such a query matches only messages that are retrying or in
+	// flight.
 	Addresses []uint64      `protobuf:"varint,5,rep,packed,name=addresses,proto3" json:"addresses,omitempty"`
 	Query     *MessageQuery `protobuf:"bytes,6,opt,name=query,proto3" json:"query,omitempty"`
 	// Changes nothing, and counts what would happen.
@@ -562,9 +565,9 @@ type ActOnMessagesRequest struct {
 	TakeHeld bool `protobuf:"varint,8,opt,name=take_held,json=takeHeld,proto3" json:"take_held,omitempty"`
 	// The reason that ACT_BURY gives the dead letters; at most 255 bytes. Empty means "buried by an operator".
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The next_partition, next_address and to_address of the previous answer. With addresses, a to_address above the last
-	// address announces more calls with the same to_address. The keys of removed or dead-lettered messages wait for those
-	// calls.
+	// To continue, pass the next_partition, next_address and to_address of the previous answer. In a request with
+	// addresses, a to_address above the last address announces that more calls with the same to_address will follow. The
+	// keys of removed or dead-lettered messages wait for those calls.
 	FromPartition uint32 `protobuf:"varint,10,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,11,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	ToAddress     uint64 `protobuf:"varint,12,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
@@ -749,18 +752,18 @@ func (x *HeldByConsumer) GetConsumer() string {
 
 type ActOnMessagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The messages that match, those of them that were changed, and those that were left to their consumers. The rest
-	// needed no change. A finished message never matches.
+	// matched counts the messages that match. Of these, changed counts the messages that were changed, and held counts
+	// the messages that were left with their consumers. The rest needed no change. A finished message never matches.
 	Matched uint64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
 	Changed uint64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	Held    uint64 `protobuf:"varint,3,opt,name=held,proto3" json:"held,omitempty"`
 	// The first 100 of the leased messages that were left unchanged.
 	HeldMessages  []*HeldByConsumer `protobuf:"bytes,4,rep,name=held_messages,json=heldMessages,proto3" json:"held_messages,omitempty"`
 	NextPartition uint32            `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
-	// Continue from here; 0: the end.
+	// The address to continue from. 0 means that nothing is left.
 	NextAddress uint64 `protobuf:"varint,6,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
-	// The last address that is left to process; send it back in the next call. It never increases, so the bulk action
-	// always ends. It decreases if the action goes from the newest message to the oldest.
+	// The last address that is left to process. Send this value back in the next call. The value never increases, so the
+	// bulk action always ends. The value decreases if the action goes from the newest message to the oldest.
 	ToAddress uint64 `protobuf:"varint,7,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
 	// As in FindMessagesResponse.
 	Progress      float64 `protobuf:"fixed64,8,opt,name=progress,proto3" json:"progress,omitempty"`

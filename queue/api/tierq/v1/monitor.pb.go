@@ -30,7 +30,7 @@ const (
 	QueueState_QUEUE_STATE_HEALTHY QueueState = 1
 	// The queue works, but only one disk holds its new messages.
 	QueueState_QUEUE_STATE_ONE_DISK QueueState = 2
-	// Publishes are refused, by the quorum state or for a disk that is nearly full; deliveries continue.
+	// Publishes are refused because of the quorum state or a nearly full disk. Deliveries continue.
 	QueueState_QUEUE_STATE_READ_ONLY QueueState = 3
 	// A partition has no leader, no quorum or no sound replica.
 	QueueState_QUEUE_STATE_STOPPED QueueState = 4
@@ -92,7 +92,7 @@ const (
 	QueueView_QUEUE_VIEW_ONE_DISK QueueView = 4
 	// Queues with the concern no-consumer, except those that have dead_letter_sources.
 	QueueView_QUEUE_VIEW_NO_CONSUMER QueueView = 5
-	// Queues whose load has moved dead letters.
+	// Queues that have moved dead letters to a dead-letter queue, according to their QueueLoad.
 	QueueView_QUEUE_VIEW_MOVED QueueView = 6
 	// Queues that have retrying messages, dead letters, or an entry in dead_letter_queues.
 	QueueView_QUEUE_VIEW_FAILING QueueView = 7
@@ -215,18 +215,18 @@ type OverviewResponse struct {
 	Version   string  `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	NowUnixMs uint64  `protobuf:"varint,4,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"`
 	Caller    *Caller `protobuf:"bytes,5,opt,name=caller,proto3" json:"caller,omitempty"`
-	// By id. Whether a host is alive is read at each call.
+	// The hosts, sorted by id. Whether a host is alive is checked at each call.
 	Hosts []*HostStats `protobuf:"bytes,6,rep,name=hosts,proto3" json:"hosts,omitempty"`
-	// 0: the catalog has no leader.
+	// 0 means that the catalog has no leader.
 	CatalogLeaderHost uint64 `protobuf:"varint,7,opt,name=catalog_leader_host,json=catalogLeaderHost,proto3" json:"catalog_leader_host,omitempty"`
 	// When the survey behind the following fields was taken.
 	SurveyedUnixMs uint64       `protobuf:"varint,8,opt,name=surveyed_unix_ms,json=surveyedUnixMs,proto3" json:"surveyed_unix_ms,omitempty"`
 	Queues         *QueueCounts `protobuf:"bytes,9,opt,name=queues,proto3" json:"queues,omitempty"`
-	// Failures first.
+	// The findings, with failures first.
 	Findings []*FindingGroup `protobuf:"bytes,10,rep,name=findings,proto3" json:"findings,omitempty"`
 	// One entry for each host that is alive.
 	NextLoss []*NextLoss `protobuf:"bytes,11,rep,name=next_loss,json=nextLoss,proto3" json:"next_loss,omitempty"`
-	// Replicas that are being replaced, or should be; at most 100, and only for an operator.
+	// The replicas that are being replaced or should be replaced, at most 100. Returned only to an operator.
 	Moves []*ReplicaMove `protobuf:"bytes,12,rep,name=moves,proto3" json:"moves,omitempty"`
 	// As in ListHostsResponse, and only for an operator.
 	RepairAfterMs      uint64        `protobuf:"varint,13,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
@@ -234,8 +234,8 @@ type OverviewResponse struct {
 	NewReplicas        uint32        `protobuf:"varint,15,opt,name=new_replicas,json=newReplicas,proto3" json:"new_replicas,omitempty"`
 	NewWitnesses       uint32        `protobuf:"varint,16,opt,name=new_witnesses,json=newWitnesses,proto3" json:"new_witnesses,omitempty"`
 	PartitionsChanging uint32        `protobuf:"varint,17,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
-	// The findings by cause, with the hosts that give no report and the queues' most serious concerns. The worst come
-	// first.
+	// The findings grouped by cause, together with the hosts that give no report and the queues' most serious concerns.
+	// The worst cards come first.
 	Cards []*Card `protobuf:"bytes,18,rep,name=cards,proto3" json:"cards,omitempty"`
 	// The quotas of the caller's tenant and their use, as in ListTenants. Absent if the answer covers all tenants.
 	Tenant *Tenant `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -477,18 +477,18 @@ func (x *Trail) GetRequired() bool {
 	return false
 }
 
-// The bearer of the call's token.
+// Caller describes the holder of the call's token.
 type Caller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The token's tenant, or the tenant that an operator has named with the header Tierq-Tenant.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// produce, consume, admin, operator, with the roles that each includes.
+	// The caller's roles (produce, consume, admin or operator), together with the roles that each of them includes.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	// False if the fleet requires no tokens. Every caller is then an operator.
 	TokenRequired bool `protobuf:"varint,3,opt,name=token_required,json=tokenRequired,proto3" json:"token_required,omitempty"`
 	// If there are grants, the roles hold only for the queues that the grants name.
 	Grants []string `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`
-	// 0: the token never expires.
+	// 0 means that the token never expires.
 	ExpiresUnixMs uint64 `protobuf:"varint,5,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
 	// The token's name, or the subject of a JWT.
 	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
@@ -652,7 +652,8 @@ type HostReading struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Version  string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	UptimeMs uint64                 `protobuf:"varint,2,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
-	// Of the file system that holds the data directory; both are 0 if the system does not tell.
+	// The free and total space of the file system that holds the data directory. Both are 0 if the operating system does
+	// not report them.
 	DiskFreeBytes  uint64 `protobuf:"varint,3,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
 	DiskTotalBytes uint64 `protobuf:"varint,4,opt,name=disk_total_bytes,json=diskTotalBytes,proto3" json:"disk_total_bytes,omitempty"`
 	// The disk is nearly full, so publishes are refused.
@@ -820,9 +821,10 @@ type QueueCounts struct {
 	ReadOnly uint32 `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	OneDisk  uint32 `protobuf:"varint,4,opt,name=one_disk,json=oneDisk,proto3" json:"one_disk,omitempty"`
 	Unknown  uint32 `protobuf:"varint,5,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	// Queues that work now, and would be unavailable or become read-only if a certain further host stopped.
+	// The number of queues that work now, but would become unavailable or read-only if one particular additional host
+	// stopped.
 	AtRisk uint32 `protobuf:"varint,6,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"`
-	// Queues whose partitions are all cold. They count in the states too.
+	// The number of queues whose partitions are all cold. These queues are also counted under their states.
 	Cold uint32 `protobuf:"varint,7,opt,name=cold,proto3" json:"cold,omitempty"`
 	// Queues that have a concern.
 	WithConcerns  uint32 `protobuf:"varint,8,opt,name=with_concerns,json=withConcerns,proto3" json:"with_concerns,omitempty"`
@@ -916,7 +918,7 @@ func (x *QueueCounts) GetWithConcerns() uint32 {
 	return 0
 }
 
-// The findings of one check that have one result.
+// FindingGroup holds the findings that have the same check and the same result.
 type FindingGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name that `tierq doctor` prints.
@@ -924,7 +926,7 @@ type FindingGroup struct {
 	// warn or fail.
 	Result string `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	Title  string `protobuf:"bytes,3,opt,name=title,proto3" json:"title,omitempty"`
-	// Commands stand in backquotes, as in Finding.detail.
+	// Commands in this text are enclosed in backquotes, as in Finding.detail.
 	Remedy string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	Count  uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
 	// At most 10.
@@ -1014,17 +1016,19 @@ func (x *FindingGroup) GetRunbook() []string {
 	return nil
 }
 
-// Card is one problem: a silent host or a full queue with the findings that it causes, or findings of one kind, or the
-// concerns of one queue. Silent hosts share a card if they cause a finding together.
+// Card describes one problem. The problem is a silent host or a full queue together with the findings that it causes,
+// or the findings of one kind, or the concerns of one queue. Silent hosts share a card if they cause a finding
+// together.
 type Card struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The worst on the card: fail, urgent (publishes are refused, or soon will be), warn, or note (nothing is broken).
+	// The most serious level on the card: fail, urgent (publishes are refused, or soon will be), warn, or note (nothing
+	// is broken).
 	Level string `protobuf:"bytes,1,opt,name=level,proto3" json:"level,omitempty"`
 	// Absent if the card has only concerns.
 	Cause *FindingGroup `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
-	// The worst first.
+	// The findings that result from the cause, with the worst first.
 	Effects []*FindingGroup `protobuf:"bytes,3,rep,name=effects,proto3" json:"effects,omitempty"`
-	// The card's queue, with only those concerns that no finding tells of. Absent if there are none.
+	// The card's queue, with only the concerns that no finding reports. Absent if there are no such concerns.
 	Queue         *QueueStats `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1090,7 +1094,7 @@ func (x *Card) GetQueue() *QueueStats {
 
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As `tierq doctor` prints them.
+	// The subject and the detail, as `tierq doctor` prints them.
 	Subject string `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	Detail  string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The queue or the host that the finding is about, if there is one.
@@ -1240,13 +1244,15 @@ type ListQueueStatsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in OverviewRequest.
 	AllTenants bool `protobuf:"varint,1,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
-	// Words that the name must all contain, in any case; at most 255 bytes. A word with a slash is looked for in
-	// TENANT/NAME. If all tenants are listed, so is every word, except for the queues of the default tenant.
+	// Words that must all occur in the queue's name, ignoring case. At most 255 bytes. A word with a slash is matched
+	// against TENANT/NAME. If all tenants are listed, every word is matched against TENANT/NAME, except for the queues of
+	// the default tenant.
 	Search string    `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
 	View   QueueView `protobuf:"varint,3,opt,name=view,proto3,enum=tierq.v1.QueueView" json:"view,omitempty"`
-	// name, state, waiting, oldest, in, out, again, in-flight, retrying, dead, delayed or consumers; absent metrics come
-	// last. Names go by tenant first, and states from HEALTHY over ONE_DISK, READ_ONLY and UNKNOWN to STOPPED. Empty: the
-	// most serious concern first, then by name.
+	// The sort order: name, state, waiting, oldest, in, out, again, in-flight, retrying, dead, delayed or consumers.
+	// Queues that lack the metric come last. Names are sorted by tenant first. States are sorted in the order HEALTHY,
+	// ONE_DISK, READ_ONLY, UNKNOWN, STOPPED. If empty, queues are sorted with the most serious concern first, and then by
+	// name.
 	Sort       string `protobuf:"bytes,4,opt,name=sort,proto3" json:"sort,omitempty"`
 	Descending bool   `protobuf:"varint,5,opt,name=descending,proto3" json:"descending,omitempty"`
 	Offset     uint32 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
@@ -1346,7 +1352,8 @@ type ListQueueStatsResponse struct {
 	Dead           uint64 `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
 	Delayed        uint64 `protobuf:"varint,5,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	SurveyedUnixMs uint64 `protobuf:"varint,6,opt,name=surveyed_unix_ms,json=surveyedUnixMs,proto3" json:"surveyed_unix_ms,omitempty"`
-	// How many queues of the search have no load. A view that depends on the load may lack them.
+	// The number of queues that match the search but whose load is unknown. These queues may be missing from a view that
+	// depends on the load.
 	WithoutLoad   uint32 `protobuf:"varint,7,opt,name=without_load,json=withoutLoad,proto3" json:"without_load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1437,22 +1444,25 @@ type QueueStats struct {
 	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Partitions uint32                 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	State      QueueState             `protobuf:"varint,4,opt,name=state,proto3,enum=tierq.v1.QueueState" json:"state,omitempty"`
-	// The least number of disks that hold a partition's new messages; 0: not known.
+	// The smallest number of disks that hold the new messages of any partition. 0 means unknown.
 	DataCopies uint32 `protobuf:"varint,5,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
-	// The most serious first: stopped, unknown, read-only, full (90 % of a limit), parked (dead letters cannot move on),
-	// dead (the queue holds dead letters), no-consumer (a group's or a groupless work queue's messages have waited for a
-	// minute, and nobody holds, settles or asks for any), in-flight-limit, paused (the queue or one of its groups).
+	// The queue's concerns, with the most serious first: stopped, unknown, read-only, full (90 % of a limit), parked
+	// (dead letters cannot move to the dead-letter queue), dead (the queue holds dead letters), no-consumer,
+	// in-flight-limit, and paused (the queue or one of its groups). no-consumer means that the messages of a group, or of
+	// a work queue without groups, have waited for a minute, and no consumer holds, settles or asks for any.
 	Concerns []string `protobuf:"bytes,6,rep,name=concerns,proto3" json:"concerns,omitempty"`
 	// Absent unless a full replica of every partition has reported.
 	Load *QueueLoad `protobuf:"bytes,7,opt,name=load,proto3" json:"load,omitempty"`
-	// The waiting messages of the last hour in up to 40 steps, oldest first; -1 is a step without a sample.
+	// The number of waiting messages over the last hour, in up to 40 steps, oldest first. -1 marks a step without a
+	// sample.
 	WaitingHistory []float32 `protobuf:"fixed32,8,rep,packed,name=waiting_history,json=waitingHistory,proto3" json:"waiting_history,omitempty"`
 	// The groups that the concern no-consumer is about.
 	GroupsWithoutConsumer []string `protobuf:"bytes,9,rep,name=groups_without_consumer,json=groupsWithoutConsumer,proto3" json:"groups_without_consumer,omitempty"`
-	// All partitions are stopped until their next use. The state is the one that they would have then.
+	// True if all partitions are stopped until their next use. The field state then shows the state that they would have
+	// once started.
 	Cold bool `protobuf:"varint,10,opt,name=cold,proto3" json:"cold,omitempty"`
-	// The dead-letter queues that the groups name and that store messages, if the queue has moved dead letters.
-	// At most 5.
+	// If the queue has moved dead letters, this field lists up to 5 dead-letter queues that its groups name and that
+	// store messages.
 	DeadLetterQueues []string `protobuf:"bytes,11,rep,name=dead_letter_queues,json=deadLetterQueues,proto3" json:"dead_letter_queues,omitempty"`
 	// The queues that have this queue among their dead_letter_queues. At most 5.
 	DeadLetterSources []string `protobuf:"bytes,12,rep,name=dead_letter_sources,json=deadLetterSources,proto3" json:"dead_letter_sources,omitempty"`
@@ -1576,8 +1586,8 @@ func (x *QueueStats) GetDeadLetterSources() []string {
 
 type QueueLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The backlog: the unfinished messages of the group that has the most.
-	// Without a group: all of a work queue, none of a log.
+	// The backlog, which is the largest number of unfinished messages in any one group. If the queue has no group, the
+	// backlog is all messages of a work queue, and 0 for a queue in log mode.
 	Waiting  uint64 `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Messages uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
@@ -1586,14 +1596,14 @@ type QueueLoad struct {
 	// Summed over the groups.
 	Dead   uint64 `protobuf:"varint,5,opt,name=dead,proto3" json:"dead,omitempty"`
 	Groups uint32 `protobuf:"varint,6,opt,name=groups,proto3" json:"groups,omitempty"`
-	// How long the oldest deliverable message has waited; 0: none waits.
+	// How long the oldest deliverable message has waited. 0 means that no message is waiting.
 	OldestAgeMs *uint64 `protobuf:"varint,7,opt,name=oldest_age_ms,json=oldestAgeMs,proto3,oneof" json:"oldest_age_ms,omitempty"`
-	// Absent unless every home has reported. Consumers are those that hold or await messages, counted in each group; a
-	// group's consumers without a name count as one.
+	// Both fields are absent unless every home has reported. consumers counts, in each group, the consumers that hold or
+	// wait for messages. A group's unnamed consumers count as one.
 	InFlight  *uint64 `protobuf:"varint,8,opt,name=in_flight,json=inFlight,proto3,oneof" json:"in_flight,omitempty"`
 	Consumers *uint32 `protobuf:"varint,9,opt,name=consumers,proto3,oneof" json:"consumers,omitempty"`
-	// Messages a second over the last seconds: published, acked, and scheduled for a retry. Absent until the host has
-	// two recent samples from the leader of every partition.
+	// The messages per second that were published (in), acked (out) and scheduled for a retry (again) over the last few
+	// seconds. Absent until the host has two recent samples from the leader of every partition.
 	InPerSecond    *float64 `protobuf:"fixed64,10,opt,name=in_per_second,json=inPerSecond,proto3,oneof" json:"in_per_second,omitempty"`
 	OutPerSecond   *float64 `protobuf:"fixed64,11,opt,name=out_per_second,json=outPerSecond,proto3,oneof" json:"out_per_second,omitempty"`
 	AgainPerSecond *float64 `protobuf:"fixed64,12,opt,name=again_per_second,json=againPerSecond,proto3,oneof" json:"again_per_second,omitempty"`
@@ -1789,22 +1799,23 @@ func (x *GetQueueStatsRequest) GetQueue() string {
 type GetQueueStatsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stats *QueueStats            `protobuf:"bytes,1,opt,name=stats,proto3" json:"stats,omitempty"`
-	// The options and partitions, with each leader's quorum state and copies; without groups and counters. A partition
-	// without a live majority has no leader. The quorum state means nothing if the partition's state is UNKNOWN.
+	// The queue's options and partitions, with each leader's quorum state and data copies. Groups and counters are left
+	// out. A partition without a live majority has no leader. The quorum state is meaningless if the partition's state is
+	// UNKNOWN.
 	Queue *Queue `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// As ListGroups returns them, of the partitions that have reported. In_flight, waiting_receives and parked are
-	// those of the homes that have reported.
+	// The groups as ListGroups returns them, covering only the partitions that have reported. in_flight, waiting_receives
+	// and parked cover only the homes that have reported.
 	Groups []*Group `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
-	// By number.
+	// The partitions, sorted by number.
 	Partitions []*PartitionStats `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The hosts of the queue's replicas that gave no report, silent hosts and witnesses included.
 	UnreportedHosts []uint64 `protobuf:"varint,5,rep,packed,name=unreported_hosts,json=unreportedHosts,proto3" json:"unreported_hosts,omitempty"`
 	// The doctor's findings about the queue.
 	Findings []*FindingGroup `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
-	// The same findings under their causes, the worst first.
+	// The same findings grouped by cause, with the worst first.
 	Cards []*Card `protobuf:"bytes,7,rep,name=cards,proto3" json:"cards,omitempty"`
-	// As GetQueueAttributes answers for the region us-east-1, without the three counts. Empty unless the SQS API has
-	// created the queue or set an attribute.
+	// The attributes that GetQueueAttributes returns for the region us-east-1, without the three counts. Empty unless the
+	// SQS API has created the queue or set an attribute.
 	SqsAttributes map[string]string `protobuf:"bytes,8,rep,name=sqs_attributes,json=sqsAttributes,proto3" json:"sqs_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1902,7 +1913,7 @@ type PartitionStats struct {
 	State  QueueState             `protobuf:"varint,2,opt,name=state,proto3,enum=tierq.v1.QueueState" json:"state,omitempty"`
 	// Absent unless a full replica has reported.
 	Load *QueueLoad `protobuf:"bytes,3,opt,name=load,proto3" json:"load,omitempty"`
-	// As CheckStatus returns it; only for the role admin.
+	// The result of CheckStatus. Returned only to a caller with the role admin.
 	Check         *CheckStatusResponse `protobuf:"bytes,4,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1968,9 +1979,10 @@ func (x *PartitionStats) GetCheck() *CheckStatusResponse {
 
 type GetHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the sums over the tenant's queues, and the greatest of their ages. A sum with an unknown part is unknown.
+	// If empty, the call returns the sums over the tenant's queues, and the greatest of their ages. A sum is unknown if
+	// any of its parts is unknown.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// As in OverviewRequest; not with queue.
+	// As in OverviewRequest. Cannot be combined with queue.
 	AllTenants    bool `protobuf:"varint,2,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2020,8 +2032,9 @@ func (x *GetHistoryRequest) GetAllTenants() bool {
 	return false
 }
 
-// All series have one length, oldest first, and end with the newest sample. -1 is a step for which the host has no
-// value. The series begin when the host started or the queue was made, if that was less than an hour ago.
+// All series have the same length, are ordered oldest first, and end with the newest sample. -1 marks a step for which
+// the host has no value. If the host started or the queue was created less than an hour ago, the series begin at that
+// time.
 type GetHistoryResponse struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	FirstUnixMs      uint64                 `protobuf:"varint,1,opt,name=first_unix_ms,json=firstUnixMs,proto3" json:"first_unix_ms,omitempty"`
@@ -2031,7 +2044,7 @@ type GetHistoryResponse struct {
 	AgainPerSecond   []float32              `protobuf:"fixed32,5,rep,packed,name=again_per_second,json=againPerSecond,proto3" json:"again_per_second,omitempty"`
 	Waiting          []float32              `protobuf:"fixed32,6,rep,packed,name=waiting,proto3" json:"waiting,omitempty"`
 	OldestAgeSeconds []float32              `protobuf:"fixed32,7,rep,packed,name=oldest_age_seconds,json=oldestAgeSeconds,proto3" json:"oldest_age_seconds,omitempty"`
-	// Why the host keeps no history of this; empty if it does.
+	// The reason why the host does not keep the requested history. Empty if the host keeps the history.
 	NotKept       string `protobuf:"bytes,8,opt,name=not_kept,json=notKept,proto3" json:"not_kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2128,10 +2141,10 @@ type ListDeadReasonsRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Empty means $default.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// Absent: all.
+	// If absent, the call covers all partitions.
 	Partition *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// The most dead letters to count, shared by the partitions, of which each may count one. 0 means 100,000, which is
-	// also the maximum.
+	// The maximum number of dead letters to count. The partitions share this limit, but each partition may count at least
+	// one. 0 means 100,000, which is also the maximum.
 	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2197,7 +2210,7 @@ func (x *ListDeadReasonsRequest) GetLimit() uint32 {
 
 type ListDeadReasonsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The most frequent first; at most 100.
+	// At most 100 reasons, with the most frequent first.
 	Reasons []*DeadReason `protobuf:"bytes,1,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// The dead letters that were counted, and those of them whose reasons are not listed.
 	Counted uint64 `protobuf:"varint,2,opt,name=counted,proto3" json:"counted,omitempty"`
@@ -2271,7 +2284,7 @@ type DeadReason struct {
 	Reason      string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Count       uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	MaxAttempts uint32                 `protobuf:"varint,3,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// When the first and the last of them were dead-lettered.
+	// When the first and the last message with this reason were dead-lettered.
 	FirstUnixMs   uint64 `protobuf:"varint,4,opt,name=first_unix_ms,json=firstUnixMs,proto3" json:"first_unix_ms,omitempty"`
 	LastUnixMs    uint64 `protobuf:"varint,5,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -79,17 +79,19 @@ func (RedriveState) EnumDescriptor() ([]byte, []int) {
 	return file_tierq_v1_redrive_proto_rawDescGZIP(), []int{0}
 }
 
-// LetterSelection chooses among the dead letters of a group. The empty one takes all.
+// LetterSelection selects some of a group's dead letters. An empty selection selects all of them.
 type LetterSelection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The partition in which they were dead-lettered. Absent: all. Required with addresses if the queue has several
-	// partitions.
+	// The partition in which the messages were dead-lettered. If absent, all partitions are selected. Required with
+	// addresses if the queue has several partitions.
 	Partition *uint32 `protobuf:"varint,1,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Their addresses in the source queue; at most 1,000. Not with reason_prefix or older_than_ms.
+	// The addresses of the dead letters in the source queue, at most 1,000. Cannot be combined with reason_prefix or
+	// older_than_ms.
 	Addresses    []uint64 `protobuf:"varint,2,rep,packed,name=addresses,proto3" json:"addresses,omitempty"`
 	ReasonPrefix string   `protobuf:"bytes,3,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64   `protobuf:"varint,4,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
-	// Where moved dead letters are looked for. Absent: the queue that the group names now. Empty: nowhere.
+	// The queue to search for moved dead letters. If absent, the group's current dead-letter queue is searched. If empty,
+	// no queue is searched.
 	DeadLetterQueue *string `protobuf:"bytes,5,opt,name=dead_letter_queue,json=deadLetterQueue,proto3,oneof" json:"dead_letter_queue,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -165,13 +167,13 @@ type Redrive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// Without the addresses once the redrive has ended.
+	// The selected dead letters. The addresses are left out once the redrive has ended.
 	Letters       *LetterSelection `protobuf:"bytes,3,opt,name=letters,proto3" json:"letters,omitempty"`
 	Limit         uint64           `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	RatePerSecond uint32           `protobuf:"varint,5,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	StartedUnixMs uint64           `protobuf:"varint,6,opt,name=started_unix_ms,json=startedUnixMs,proto3" json:"started_unix_ms,omitempty"`
 	State         RedriveState     `protobuf:"varint,7,opt,name=state,proto3,enum=tierq.v1.RedriveState" json:"state,omitempty"`
-	// How many dead letters the redrive is for. Absent until they are counted.
+	// The number of dead letters that the redrive covers. Absent until the dead letters have been counted.
 	Total    *uint64 `protobuf:"varint,8,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	Redriven uint64  `protobuf:"varint,9,opt,name=redriven,proto3" json:"redriven,omitempty"`
 	// Dead letters that were gone, were moving to the dead-letter queue, or are larger than the queue now allows.
@@ -294,11 +296,12 @@ type StartRedriveRequest struct {
 	Queue   string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group   string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Letters *LetterSelection       `protobuf:"bytes,3,opt,name=letters,proto3" json:"letters,omitempty"`
-	// The maximum number of dead letters; 0: no limit.
+	// The maximum number of dead letters. 0 means no limit.
 	Limit uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// The maximum number a second; 0: no limit.
+	// The maximum number of dead letters to redrive per second. 0 means no limit.
 	RatePerSecond uint32 `protobuf:"varint,5,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
-	// Becomes the redrive's id, so a repeat starts nothing. 0: the host chooses.
+	// The operation id becomes the redrive's id, so a repeated call starts no second redrive. If 0, the host chooses the
+	// id.
 	OperationId   uint64 `protobuf:"varint,6,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -423,7 +426,7 @@ func (x *StartRedriveResponse) GetRedrive() *Redrive {
 type ListRedrivesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Only this one, or 0 for all.
+	// Returns only the redrive with this id. 0 means all redrives.
 	Id            uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -618,7 +621,7 @@ type ListMovedLettersRequest struct {
 	Queue   string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group   string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Letters *LetterSelection       `protobuf:"bytes,3,opt,name=letters,proto3" json:"letters,omitempty"`
-	// Where to continue, in the dead-letter queue.
+	// The position in the dead-letter queue to continue from.
 	FromPartition uint32 `protobuf:"varint,4,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,5,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
@@ -710,14 +713,14 @@ func (x *ListMovedLettersRequest) GetCount() bool {
 
 type ListMovedLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty if the group has none.
+	// Empty if the group has no dead-letter queue.
 	DeadLetterQueue string `protobuf:"bytes,1,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
-	// Partition and address are those in the source queue, and export_state is moved.
+	// Each dead letter has its partition and address in the source queue, and its export_state is "moved".
 	DeadLetters []*DeadLetter `protobuf:"bytes,2,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// With count: the dead letters that this call has met, and their 100 most frequent reasons.
+	// If the request has count, the number of dead letters that this call has found, and their 100 most frequent reasons.
 	Matched uint64        `protobuf:"varint,3,opt,name=matched,proto3" json:"matched,omitempty"`
 	Reasons []*DeadReason `protobuf:"bytes,4,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// Continue from here; address 0: the end.
+	// The position to continue from. A next_address of 0 means that nothing is left.
 	NextPartition uint32 `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	NextAddress   uint64 `protobuf:"varint,6,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	unknownFields protoimpl.UnknownFields

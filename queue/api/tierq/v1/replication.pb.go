@@ -23,7 +23,7 @@ const (
 
 type ReplicateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only tell which queues would change.
+	// Changes nothing, and only reports which queues would change.
 	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -73,8 +73,8 @@ type ReplicateResponse struct {
 	Witnesses uint32 `protobuf:"varint,2,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// The queues with a partition that has fewer than three voters, by tenant and name; at most 10,000.
 	Queues []*UnreplicatedQueue `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
-	// The partitions that have fewer than three voters. The catalog counts as one. 0: the fleet survives the loss of a
-	// host.
+	// The number of partitions that have fewer than three voters. The catalog counts as one partition. 0 means that the
+	// fleet survives the loss of a host.
 	PartitionsLeft uint32 `protobuf:"varint,4,opt,name=partitions_left,json=partitionsLeft,proto3" json:"partitions_left,omitempty"`
 	// Why a partition cannot continue now; empty if all can.
 	Blocked       string `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`

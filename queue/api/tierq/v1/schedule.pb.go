@@ -26,7 +26,7 @@ type Missed int32
 
 const (
 	Missed_MISSED_LATEST Missed = 0
-	// The newest 1,000, in order.
+	// The newest 1,000 missed runs fire, in order.
 	Missed_MISSED_ALL  Missed = 1
 	Missed_MISSED_NONE Missed = 2
 )
@@ -79,7 +79,7 @@ type ScheduleSpec struct {
 	// Minute, hour, day of month, month and day of week, such as "30 2 * * mon-fri"; or @hourly, @daily, @weekly,
 	// @monthly or @yearly. L as the day of month is the month's last day.
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
-	// In place of cron: whole seconds, counted from 1970.
+	// An interval, as an alternative to cron. The interval must be a whole number of seconds, and is counted from 1970.
 	EveryMs uint64 `protobuf:"varint,2,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
 	// A name of the time zone database, such as Europe/Berlin; empty means UTC.
 	Zone   string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
@@ -88,14 +88,15 @@ type ScheduleSpec struct {
 	SkipIfPending bool `protobuf:"varint,5,opt,name=skip_if_pending,json=skipIfPending,proto3" json:"skip_if_pending,omitempty"`
 	// Body and headers have at most 8 KiB together.
 	Body []byte `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
-	// The body as text, in place of body, which JSON has in base64. Answers have body.
+	// The body as text. Use this field instead of body to avoid the base64 encoding that body has in JSON. Answers always
+	// use body.
 	BodyText string `protobuf:"bytes,7,opt,name=body_text,json=bodyText,proto3" json:"body_text,omitempty"`
 	// At most 62.
 	Headers  []*Header `protobuf:"bytes,8,rep,name=headers,proto3" json:"headers,omitempty"`
 	Priority uint32    `protobuf:"varint,9,opt,name=priority,proto3" json:"priority,omitempty"`
-	// 0: the queue's.
+	// The message's time to live (TTL). 0 means the queue's TTL.
 	TtlMs uint64 `protobuf:"varint,10,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	// In a put, it applies only to a new schedule.
+	// PutSchedule applies this field only to a new schedule.
 	Paused        bool `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -213,13 +214,14 @@ type Schedule struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Spec  *ScheduleSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	// The partition that keeps the schedule and gets its messages: 0, or with key order that of the name.
+	// The partition that stores the schedule and gets its messages. This is partition 0, or, in a queue with key order,
+	// the partition that the schedule's name selects as a key.
 	Partition uint32 `protobuf:"varint,4,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Rises with every change.
+	// The version increases with every change.
 	Version uint64 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
-	// The next three runs; none during a pause. A run in the past is due now.
+	// The times of the next three runs. The list is empty during a pause. A run in the past is due now.
 	NextUnixMs []uint64 `protobuf:"varint,6,rep,packed,name=next_unix_ms,json=nextUnixMs,proto3" json:"next_unix_ms,omitempty"`
-	// The time and the address of the last message; 0: none.
+	// The time and the address of the last message. 0 means that there is none.
 	LastUnixMs  uint64 `protobuf:"varint,7,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
 	LastAddress uint64 `protobuf:"varint,8,opt,name=last_address,json=lastAddress,proto3" json:"last_address,omitempty"`
 	// The runs that were published, and those that skip_if_pending has skipped.
@@ -227,7 +229,8 @@ type Schedule struct {
 	Skipped uint64 `protobuf:"varint,10,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// The last refusal that the partition's current leader has seen; absent if there was none.
 	Refusal *ScheduleRefusal `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// A wrong clock has fired a future run, so nothing fires until that time. ResumeSchedule fixes that.
+	// True if a wrong clock has caused a future run to fire, so nothing fires until the time of that run. ResumeSchedule
+	// resets the schedule.
 	Ahead         bool `protobuf:"varint,12,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -354,7 +357,7 @@ type ScheduleRefusal struct {
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Text   string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	UnixMs uint64                 `protobuf:"varint,4,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	// Since when every try has been refused; 0 if the schedule has recovered.
+	// The time since which every attempt has been refused. 0 if the schedule has recovered.
 	SinceUnixMs   uint64 `protobuf:"varint,5,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -549,13 +552,13 @@ func (x *PutScheduleResponse) GetChanged() bool {
 type ListSchedulesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Only names that sort after this one: the next_after of the page before.
+	// Lists only the names that sort after this value. Pass the next_after of the previous page.
 	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	// 0 means 100; at most 200.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Only this schedule; UNKNOWN_SCHEDULE if there is none.
+	// Returns only the schedule with this name. The call is refused with UNKNOWN_SCHEDULE if there is no such schedule.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// Absent: all.
+	// If absent, the call covers all partitions.
 	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -963,7 +966,8 @@ type RunScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// A repeat with the same number publishes nothing, within the queue's dedup window; 0: every call publishes.
+	// Within the queue's dedup window, a repeated call with the same operation id publishes nothing. If 0, every call
+	// publishes.
 	OperationId   uint64 `protobuf:"varint,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -162,8 +162,8 @@ type SnapshotPartition struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Shard  uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	// API addresses of the hosts with a full replica: those that do not lead the partition first.
-	// A host without an address is named as ADDRESS/hosts/ID, and the host at ADDRESS relays SaveShard.
+	// The API addresses of the hosts with a full replica. The hosts that do not lead the partition come first. A host
+	// without an address is named as ADDRESS/hosts/ID, and the host at ADDRESS relays SaveShard.
 	Apis []string `protobuf:"bytes,3,rep,name=apis,proto3" json:"apis,omitempty"`
 	// API addresses of the hosts whose replica serves nothing, because of a quarantine or a dispute.
 	WithheldApis []string `protobuf:"bytes,4,rep,name=withheld_apis,json=withheldApis,proto3" json:"withheld_apis,omitempty"`
@@ -299,7 +299,7 @@ func (x *SaveShardRequest) GetExamine() bool {
 	return false
 }
 
-// The data of all responses together are one stream of swarm/FORMAT.md.
+// The data fields of all responses together form one stream in the format of swarm/FORMAT.md.
 type SaveShardResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -403,7 +403,7 @@ type BeginRestoreRequest struct {
 	Options   []byte                 `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	Replicas  uint32                 `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32                 `protobuf:"varint,4,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
-	// The queue that FinishRestore will replace, by its id; 0: the name must be free.
+	// The id of the queue that FinishRestore will replace. If 0, the name must not be in use.
 	ReplaceQueueId uint64 `protobuf:"varint,5,opt,name=replace_queue_id,json=replaceQueueId,proto3" json:"replace_queue_id,omitempty"`
 	// The labels of the restored queue.
 	Labels        map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -486,9 +486,9 @@ func (x *BeginRestoreRequest) GetLabels() map[string]string {
 type BeginRestoreResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Partitions uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// The restore was finished before.
+	// True if the restore had already been finished.
 	Finished bool `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
-	// The host has taken the labels of the request.
+	// True if the host has accepted the labels of the request.
 	Labelled      bool `protobuf:"varint,3,opt,name=labelled,proto3" json:"labelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -671,7 +671,8 @@ type ImportChunkRequest struct {
 	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	Chunk     uint64                 `protobuf:"varint,3,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	Pairs     []byte                 `protobuf:"bytes,4,opt,name=pairs,proto3" json:"pairs,omitempty"`
-	// With the last chunk: the saved record of the shard itself, and what all chunks hold.
+	// These three fields are sent with the last chunk. meta is the saved record of the shard itself, and keys and bytes
+	// are the totals over all chunks.
 	Meta          []byte `protobuf:"bytes,5,opt,name=meta,proto3" json:"meta,omitempty"`
 	Keys          uint64 `protobuf:"varint,6,opt,name=keys,proto3" json:"keys,omitempty"`
 	Bytes         uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`

@@ -7,7 +7,7 @@
 // The public API of TierQ. It is served as gRPC and as Connect (plain JSON over HTTP POST) on one port.
 //
 // Every refusal carries an ErrorDetail with a code of the registry (docs/reference/errors.md), the effect of the call,
-// and where to go. Durations are milliseconds, and points in time are milliseconds since 1970 (unix_ms).
+// and the host to call instead. Durations are milliseconds, and points in time are milliseconds since 1970 (unix_ms).
 //
 // An answer or push that carries messages stays below 4 MiB as encoded, unless its only message is larger. A page can
 // therefore be shorter than its limit: follow its cursor to the end.
@@ -35,7 +35,7 @@ const (
 	Effect_EFFECT_UNSPECIFIED Effect = 0
 	// Nothing was stored or changed, now or later.
 	Effect_EFFECT_NONE Effect = 1
-	// The outcome is unknown: repeat with the same producer id and seq.
+	// The outcome is unknown. Repeat the call with the same producer id and seq.
 	Effect_EFFECT_MAYBE Effect = 2
 	Effect_EFFECT_DONE  Effect = 3
 )
@@ -87,7 +87,7 @@ type Ordering int32
 
 const (
 	Ordering_ORDERING_NONE Ordering = 0
-	// One message of a key at a time, in address order.
+	// The messages of each key are delivered one at a time, in address order.
 	Ordering_ORDERING_KEY Ordering = 1
 )
 
@@ -179,7 +179,7 @@ func (Overflow) EnumDescriptor() ([]byte, []int) {
 type Durability int32
 
 const (
-	// OK with one copy while the second full replica is out; the reply says data_copies = 1.
+	// A publish succeeds with one copy while the second full replica is unavailable. The reply then has data_copies = 1.
 	Durability_DURABILITY_AVAILABLE Durability = 0
 	// Refuse publishes unless two full replicas are in sync.
 	Durability_DURABILITY_STRICT Durability = 1
@@ -398,7 +398,7 @@ type QueueOptions struct {
 	StrictSequence bool                   `protobuf:"varint,2,opt,name=strict_sequence,json=strictSequence,proto3" json:"strict_sequence,omitempty"`
 	Overflow       Overflow               `protobuf:"varint,3,opt,name=overflow,proto3,enum=tierq.v1.Overflow" json:"overflow,omitempty"`
 	Durability     Durability             `protobuf:"varint,4,opt,name=durability,proto3,enum=tierq.v1.Durability" json:"durability,omitempty"`
-	// 0 means the default: 1 MiB. At most 16 MiB - 1 KiB.
+	// The maximum size of a body, up to 16 MiB - 1 KiB. 0 means the default: 1 MiB.
 	MaxBodyBytes uint32 `protobuf:"varint,5,opt,name=max_body_bytes,json=maxBodyBytes,proto3" json:"max_body_bytes,omitempty"`
 	// 0 means the default: 16 GiB.
 	MaxBytes uint64 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
@@ -417,7 +417,7 @@ type QueueOptions struct {
 	RetainMessages uint64 `protobuf:"varint,14,opt,name=retain_messages,json=retainMessages,proto3" json:"retain_messages,omitempty"`
 	// How long dedup ids are remembered; 0 means the default: 5 minutes.
 	DedupMs uint64 `protobuf:"varint,15,opt,name=dedup_ms,json=dedupMs,proto3" json:"dedup_ms,omitempty"`
-	// Increases by 1 with every change. Ignored by CreateQueue.
+	// The version of the options, which increases by 1 with every change. CreateQueue ignores this field.
 	Version uint64 `protobuf:"varint,16,opt,name=version,proto3" json:"version,omitempty"`
 	// Work mode: how long each partition keeps the messages that no group's filter matches, and how many bytes of them.
 	// 0 means the default: 1 day, and 64 MiB.
@@ -587,14 +587,15 @@ type CreateQueueRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Options *QueueOptions          `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
-	// 2 with witnesses = 1, or 3, or 5. 0 means the fleet's default: 3 full replicas if possible, else 2 and a witness.
+	// The number of full replicas: 2 (with witnesses = 1), 3 or 5. 0 means the fleet's default, which is 3 full replicas
+	// if possible, and otherwise 2 and a witness.
 	Replicas  uint32 `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32 `protobuf:"varint,4,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// Repeating a create with the same operation id gives the same answer; 0 lets the host choose one.
 	OperationId uint64 `protobuf:"varint,5,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	// The number of partitions, each with its own Raft group; 0 means 1. At most 64.
 	Partitions uint32 `protobuf:"varint,6,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// The labels of a new queue. A queue that exists keeps its own.
+	// The labels of a new queue. If the queue already exists, its labels do not change.
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -810,25 +811,27 @@ type Partition struct {
 	// The Raft term.
 	LeaderEpoch uint64 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	LeaderApi   string `protobuf:"bytes,6,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
-	// 0 healthy, 1 soft, 2 read-only, 3 electing, 4 quarantined (no sound full replica runs).
+	// The state of the quorum: 0 is healthy, 1 is soft, 2 is read-only, 3 is electing, and 4 is quarantined (no intact
+	// full replica is running).
 	QuorumState uint32 `protobuf:"varint,7,opt,name=quorum_state,json=quorumState,proto3" json:"quorum_state,omitempty"`
 	DataCopies  uint32 `protobuf:"varint,8,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
-	// Set by DescribeQueue if the partition has reached 90 % of a limit at which it refuses publishes. It says what fills
-	// the partition.
+	// Set by DescribeQueue if the partition has reached 90 % of a limit at which publishes are refused. The text says
+	// what is filling the partition.
 	Full string `protobuf:"bytes,9,opt,name=full,proto3" json:"full,omitempty"`
-	// From DescribeQueue: no quorum has confirmed the leader and the counts in time, so they may be old.
+	// Set by DescribeQueue if no quorum has confirmed the leader and the counts in time, so they may be out of date.
 	Stale bool `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`
 	// The partition is stopped on all hosts until its next use. The leader shown is the host that would lead it then.
 	Cold bool `protobuf:"varint,11,opt,name=cold,proto3" json:"cold,omitempty"`
-	// From DescribeQueue: the messages that the partition has removed because no group's filter matches them, and
-	// whether it has done so within the last hour.
+	// Set by DescribeQueue: the number of messages that the partition has removed because no group's filter matches them,
+	// and whether any such message was removed within the last hour.
 	Unmatched       uint64 `protobuf:"varint,12,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
 	UnmatchedLately bool   `protobuf:"varint,13,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
-	// From DescribeQueue at the leader's host: why a schedule has not fired for a minute or more.
+	// The reason why a schedule has not fired for a minute or more. Set by DescribeQueue on the leader's host.
 	ScheduleFault string `protobuf:"bytes,14,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
-	// From DescribeQueue: the stored messages that no group's filter matches.
+	// The number of stored messages that no group's filter matches. Set by DescribeQueue.
 	UnmatchedKept uint64 `protobuf:"varint,20,opt,name=unmatched_kept,json=unmatchedKept,proto3" json:"unmatched_kept,omitempty"`
-	// From DescribeQueue: how far a wrong clock has left the partition's clock ahead of the hosts'; 0 up to a second.
+	// How far the partition's clock is ahead of the hosts' clocks, as the result of a wrong clock. A difference of up to
+	// a second is reported as 0. Set by DescribeQueue.
 	ClockAheadMs  uint64 `protobuf:"varint,15,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -985,22 +988,25 @@ type Queue struct {
 	// Set by DescribeQueue if a replica is available.
 	Messages uint64 `protobuf:"varint,5,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    uint64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Stored messages that were published with a delay, due or not. GroupAccount.delayed counts only those that are not
-	// due.
+	// The number of stored messages that were published with a delay, whether or not they are due. GroupAccount.delayed
+	// counts only the messages that are not due.
 	Delayed     uint64   `protobuf:"varint,7,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	LastAddress uint64   `protobuf:"varint,8,opt,name=last_address,json=lastAddress,proto3" json:"last_address,omitempty"`
 	Groups      []*Group `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
-	// The target number while partitions are being added, and otherwise 0. Partitions lists only those that are in use.
+	// The target number of partitions while partitions are being added, and otherwise 0. The field partitions lists only
+	// the partitions that are in use.
 	GrowingTo uint32 `protobuf:"varint,10,opt,name=growing_to,json=growingTo,proto3" json:"growing_to,omitempty"`
 	// The full replicas and witnesses that each partition is meant to have.
 	Replicas  uint32 `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32 `protobuf:"varint,12,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
-	// Text that the fleet keeps with the queue, such as SQS attributes and tags. The version rises with every change.
+	// Text that the fleet stores with the queue, such as SQS attributes and tags. labels_version increases with every
+	// change.
 	Labels        map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	LabelsVersion uint64            `protobuf:"varint,14,opt,name=labels_version,json=labelsVersion,proto3" json:"labels_version,omitempty"`
-	// The partitions that do not have these replicas and witnesses yet.
+	// The number of partitions that do not yet have the intended number of replicas and witnesses.
 	PartitionsChanging uint32 `protobuf:"varint,15,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
-	// From DescribeQueue and GetQueueStats: the sum of the partitions' unmatched, and the number of schedules.
+	// Set by DescribeQueue and GetQueueStats: the sum of Partition.unmatched over all partitions, and the number of
+	// schedules.
 	Unmatched     uint64 `protobuf:"varint,16,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
 	Schedules     uint64 `protobuf:"varint,17,opt,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1159,7 +1165,7 @@ func (x *Queue) GetSchedules() uint64 {
 type ListQueuesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// Only names that sort after this one: the next_after of the page before.
+	// Lists only the names that sort after this value. Pass the next_after of the previous page.
 	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	// The size of a page; at most 1,000. 0 lists all queues in one answer.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1229,7 +1235,8 @@ func (x *ListQueuesRequest) GetSkipCold() bool {
 
 type ListQueuesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One answer has at most 2 MiB of labels. A queue whose labels do not fit shows only their version: describe it.
+	// One answer contains at most 2 MiB of labels. If a queue's labels do not fit, only their version is returned. Call
+	// DescribeQueue to get those labels.
 	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	// The value of after for the next page; empty on the last page.
 	NextAfter     string `protobuf:"bytes,2,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
@@ -1284,7 +1291,7 @@ func (x *ListQueuesResponse) GetNextAfter() string {
 type DescribeQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Absent: all, summed.
+	// If absent, the call describes all partitions and sums their counters.
 	Partition     *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1426,7 +1433,7 @@ type LocateQueueResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Ordering Ordering               `protobuf:"varint,2,opt,name=ordering,proto3,enum=tierq.v1.Ordering" json:"ordering,omitempty"`
-	// By number.
+	// The partitions, sorted by number.
 	Partitions    []*Partition `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1626,15 +1633,16 @@ type OutMessage struct {
 	TtlMs   uint64 `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	// Dedup id; at most 255 bytes; remembered for the queue's dedup_ms.
 	DedupId []byte `protobuf:"bytes,6,opt,name=dedup_id,json=dedupId,proto3" json:"dedup_id,omitempty"`
-	// The producer's seq, when the request has a producer id. 0: the previous message's seq + 1.
+	// The message's seq, if the request has a producer id. 0 means the previous message's seq + 1.
 	Seq uint64 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
-	// The body as text, in place of body, which JSON has in base64.
+	// The body as text. Use this field instead of body to avoid the base64 encoding that body has in JSON.
 	BodyText string `protobuf:"bytes,15,opt,name=body_text,json=bodyText,proto3" json:"body_text,omitempty"`
-	// Hides the message until this time, in place of delay_ms. A time that is past is due now.
+	// Hides the message until this time, as an alternative to delay_ms. If the time is in the past, the message is due
+	// now.
 	DueUnixMs uint64 `protobuf:"varint,8,opt,name=due_unix_ms,json=dueUnixMs,proto3" json:"due_unix_ms,omitempty"`
-	// Allows delay_ms beside due_unix_ms. The delay is then used only during an upgrade.
+	// Allows delay_ms to be set together with due_unix_ms. delay_ms is then used only during an upgrade.
 	DelayIsFallback bool `protobuf:"varint,9,opt,name=delay_is_fallback,json=delayIsFallback,proto3" json:"delay_is_fallback,omitempty"`
-	// 0 to 9; 9 goes first. A queue with key order refuses a priority.
+	// The priority, from 0 to 9. Priority 9 is delivered first. A queue with key order refuses a priority.
 	Priority      uint32 `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1751,21 +1759,22 @@ type PublishRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Messages []*OutMessage          `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
-	// The producer's own random number; 0 publishes without idempotence.
+	// A random number that the producer chooses as its id. If 0, the publish is not idempotent.
 	ProducerId    uint64 `protobuf:"varint,3,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	ProducerEpoch uint64 `protobuf:"varint,4,opt,name=producer_epoch,json=producerEpoch,proto3" json:"producer_epoch,omitempty"`
 	// The producer's lowest seq that has no answer yet.
 	Low uint64 `protobuf:"varint,5,opt,name=low,proto3" json:"low,omitempty"`
 	// Stores a message only after the message with the previous seq. If the partition does not know the producer, or has
-	// forgotten it (after a day), any seq may be the first. So keep only one request in flight until a message is stored,
-	// because two retried requests may arrive out of order.
+	// forgotten the producer (after a day), any seq may be the first. Therefore keep only one request in flight until a
+	// message is stored, because two retried requests may arrive out of order.
 	Contiguous bool `protobuf:"varint,6,opt,name=contiguous,proto3" json:"contiguous,omitempty"`
 	Atomic     bool `protobuf:"varint,7,opt,name=atomic,proto3" json:"atomic,omitempty"`
-	// Refuses the publish unless this is the partition's last address.
+	// If set, the publish is refused unless the partition's last address equals this value.
 	ExpectedLastAddress *uint64 `protobuf:"varint,8,opt,name=expected_last_address,json=expectedLastAddress,proto3,oneof" json:"expected_last_address,omitempty"`
-	// If absent, the host chooses the partition (see docs/reference/protocol.md): by key, else by dedup id, else the next
-	// one for the whole batch. A queue with several partitions requires this field with a producer id, because seqs count
-	// per partition, and with expected_last_address. An atomic batch must fit one partition.
+	// If absent, the host chooses the partition (see docs/reference/protocol.md). The host chooses by key, or by dedup id
+	// if there is no key, and otherwise uses the next partition for the whole batch. If the queue has several partitions,
+	// this field is required with a producer id (because seqs count per partition) and with expected_last_address. An
+	// atomic batch must go to a single partition.
 	Partition     *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1873,7 +1882,8 @@ type PublishResult struct {
 	Address   uint64 `protobuf:"varint,4,opt,name=address,proto3" json:"address,omitempty"`
 	Duplicate bool   `protobuf:"varint,5,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	Partition uint32 `protobuf:"varint,6,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The priority of the request, as a sign that the host knows priorities. A duplicate keeps that of its first copy.
+	// The priority from the request, returned to show that the host supports priorities. A duplicate keeps the priority
+	// of its first copy.
 	Priority      uint32 `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2032,16 +2042,17 @@ type PublishResponse struct {
 	Shard   uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	// A read at or above this index of the shard sees the messages.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	// Disks that hold the bodies: 2 when two full replicas are in sync. 0: not measured.
+	// The number of disks that hold the bodies, which is 2 if two full replicas are in sync. 0 means that the number was
+	// not measured.
 	DataCopies uint32 `protobuf:"varint,4,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
 	LeaderHost uint64 `protobuf:"varint,5,opt,name=leader_host,json=leaderHost,proto3" json:"leader_host,omitempty"`
 	LeaderApi  string `protobuf:"bytes,6,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
-	// FOLLOWER_LAG and the like.
+	// A warning code, such as FOLLOWER_LAG.
 	Warning uint32 `protobuf:"varint,7,opt,name=warning,proto3" json:"warning,omitempty"`
-	// One entry for each partition, if the host has split the batch. Then shard, index and leader are those of the first
-	// entry, and data_copies is the minimum.
+	// One entry for each partition, if the host has split the batch. In that case the shard, index and leader of this
+	// response are those of the first entry, and data_copies is the minimum over all entries.
 	Parts []*PublishedPart `protobuf:"bytes,8,rep,name=parts,proto3" json:"parts,omitempty"`
-	// The queue's number of partitions, as the storing host knows it; 0 if unknown.
+	// The number of partitions in the queue, as known to the host that stored the batch. 0 means unknown.
 	Partitions    uint32 `protobuf:"varint,9,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2155,26 +2166,27 @@ type GroupConfig struct {
 	MaxInFlightPerConsumer uint32   `protobuf:"varint,9,opt,name=max_in_flight_per_consumer,json=maxInFlightPerConsumer,proto3" json:"max_in_flight_per_consumer,omitempty"`
 	SingleActiveConsumer   bool     `protobuf:"varint,10,opt,name=single_active_consumer,json=singleActiveConsumer,proto3" json:"single_active_consumer,omitempty"`
 	Paused                 bool     `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`
-	// The dead-letter queue (DLQ). If empty, dead letters stay in the group. The queue must exist, and its own dead
-	// letters must not lead back to this queue.
+	// The dead-letter queue (DLQ). If empty, dead letters stay in the group. The DLQ must exist, and the DLQ's own dead
+	// letters must not lead back to this group's queue.
 	DeadLetterQueue string `protobuf:"bytes,12,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
-	// A lease that is still open this long after its delivery is replicated, so that it survives a change of home; 0
-	// means the default: 1,000.
+	// A lease that is still open this long after the delivery is replicated, so that the lease survives a change of home.
+	// 0 means the default: 1,000.
 	RecordAfterMs uint64 `protobuf:"varint,13,opt,name=record_after_ms,json=recordAfterMs,proto3" json:"record_after_ms,omitempty"`
-	// With key order, one receive gets several messages of a key, in order. A message waits only while an earlier one of
-	// its key is leased.
+	// With key order, allows one receive to get several messages of the same key, in order. A message waits only while an
+	// earlier message of its key is leased.
 	KeyBatches bool `protobuf:"varint,14,opt,name=key_batches,json=keyBatches,proto3" json:"key_batches,omitempty"`
 	// Messages are retried without limit, and max_attempts is ignored.
 	UnlimitedAttempts bool `protobuf:"varint,15,opt,name=unlimited_attempts,json=unlimitedAttempts,proto3" json:"unlimited_attempts,omitempty"`
-	// After its last attempt has failed, a message becomes a dead letter only when a receive reaches it. A late ack is
-	// accepted until then.
+	// A message whose last attempt has failed becomes a dead letter only when a receive reaches the message. A late ack
+	// is accepted until then.
 	DeadAtReceive bool `protobuf:"varint,16,opt,name=dead_at_receive,json=deadAtReceive,proto3" json:"dead_at_receive,omitempty"`
-	// Without key order: keys with few messages in flight go before keys with many.
+	// In a queue without key order, keys with few messages in flight are served before keys with many.
 	Fair bool `protobuf:"varint,17,opt,name=fair,proto3" json:"fair,omitempty"`
-	// Absent if the group has none. In ConfigureGroup, absent keeps the group's limits, and empty removes them.
+	// Absent if the group has no limits. In ConfigureGroup, an absent field keeps the group's limits, and an empty value
+	// removes them.
 	Limits *Limits `protobuf:"bytes,18,opt,name=limits,proto3" json:"limits,omitempty"`
-	// Absent if the group takes every message. In ConfigureGroup, absent keeps the group's filter, and empty removes it.
-	// A changed filter applies to the messages that are published after the change.
+	// Absent if the group receives every message. In ConfigureGroup, an absent field keeps the group's filter, and an
+	// empty value removes the filter. A changed filter applies to the messages that are published after the change.
 	Filter        *Filter `protobuf:"bytes,19,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2343,12 +2355,13 @@ func (x *GroupConfig) GetFilter() *Filter {
 	return nil
 }
 
-// Filter chooses the messages of a group. It matches a message if any clause does. A filter has at most 16 clauses, and
-// 4 KiB of names and values.
+// Filter selects the messages that a group receives. A filter matches a message if any of its clauses matches. A filter
+// has at most 16 clauses, and at most 4 KiB of names and values.
 type Filter struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Clauses []*FilterClause        `protobuf:"bytes,1,rep,name=clauses,proto3" json:"clauses,omitempty"`
-	// In place of clauses: each as the command line takes it, such as "type=order.*,region=eu|us". Answers have clauses.
+	// An alternative to clauses: each entry is one clause in command-line syntax, such as "type=order.*,region=eu|us".
+	// Answers always use clauses.
 	Text          []string `protobuf:"bytes,2,rep,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2398,7 +2411,7 @@ func (x *Filter) GetText() []string {
 	return nil
 }
 
-// FilterClause matches a message if all its terms do: 1 to 8.
+// FilterClause matches a message if all of its terms match. A clause has 1 to 8 terms.
 type FilterClause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Terms         []*FilterTerm          `protobuf:"bytes,1,rep,name=terms,proto3" json:"terms,omitempty"`
@@ -2443,14 +2456,14 @@ func (x *FilterClause) GetTerms() []*FilterTerm {
 	return nil
 }
 
-// FilterTerm matches a message if some header of that name has one of the values, or begins with one of the prefixes.
-// Bytes are compared. The empty prefix matches any value.
+// FilterTerm matches a message if any header with the given name has one of the values, or begins with one of the
+// prefixes. The comparison is byte by byte. The empty prefix matches any value.
 type FilterTerm struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header string                 `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// In place of header: the term is about the message's key, which a message may lack like a header.
+	// Makes the term test the message's key instead of a header. A message may lack a key, just as it may lack a header.
 	Key bool `protobuf:"varint,2,opt,name=key,proto3" json:"key,omitempty"`
-	// The term matches the other messages, also those without such a header.
+	// Negates the term. A negated term also matches messages that have no such header.
 	Not           bool     `protobuf:"varint,3,opt,name=not,proto3" json:"not,omitempty"`
 	Values        []string `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	Prefixes      []string `protobuf:"bytes,5,rep,name=prefixes,proto3" json:"prefixes,omitempty"`
@@ -2523,15 +2536,16 @@ func (x *FilterTerm) GetPrefixes() []string {
 	return nil
 }
 
-// Limits slow a group down. A message that a limit holds back waits, and counts no attempt. Without key order, a limit
-// per key makes the group fair. A message without a key has only the group's rate.
+// Limits slow a group down. A message that is held back by a limit waits, and no attempt is counted. In a queue without
+// key order, a per-key limit makes the group fair. A message without a key is subject only to the group's rate.
 type Limits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Deliveries of the whole group, retries included. Each partition gets an equal share. Absent: no limit.
+	// The delivery rate of the whole group, including retries. Each partition gets an equal share. If absent, there is no
+	// limit.
 	Rate *Rate `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Deliveries of each key. Absent: no limit.
+	// The delivery rate of each key. If absent, there is no limit.
 	RatePerKey *Rate `protobuf:"bytes,2,opt,name=rate_per_key,json=ratePerKey,proto3" json:"rate_per_key,omitempty"`
-	// Messages of one key that are leased at once; 0: no limit.
+	// The maximum number of messages of one key that are leased at once. 0 means no limit.
 	MaxInFlightPerKey uint32 `protobuf:"varint,3,opt,name=max_in_flight_per_key,json=maxInFlightPerKey,proto3" json:"max_in_flight_per_key,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2593,10 +2607,10 @@ type Rate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Deliveries in each period: 1 to 1,000,000.
 	Count uint32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// 1 ms to a day.
+	// The length of the period, from 1 ms to a day.
 	PeriodMs uint64 `protobuf:"varint,2,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
-	// How many deliveries may happen at once after an idle time, at most 1,000,000; 0 means a tenth of a second's worth,
-	// and at least 1.
+	// How many deliveries may happen at once after an idle time, up to 1,000,000. 0 means the number that the rate allows
+	// in a tenth of a second, but at least 1.
 	Burst         uint32 `protobuf:"varint,3,opt,name=burst,proto3" json:"burst,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2668,12 +2682,12 @@ type Group struct {
 	Unfinished uint64 `protobuf:"varint,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	Acked      uint64 `protobuf:"varint,10,opt,name=acked,proto3" json:"acked,omitempty"`
 	Dead       uint64 `protobuf:"varint,11,opt,name=dead,proto3" json:"dead,omitempty"`
-	// Unfinished messages that have been delivered before, also those that are ready again. account.retrying counts those
-	// in their backoff.
+	// The number of unfinished messages that have been delivered before, including those that are ready again.
+	// account.retrying counts the messages that are in their backoff.
 	Retrying uint64 `protobuf:"varint,12,opt,name=retrying,proto3" json:"retrying,omitempty"`
-	// As in account.
+	// The same as account.in_flight.
 	InFlight uint64 `protobuf:"varint,13,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	// Receives that wait for a message. Known at the home only.
+	// The number of receives that are waiting for a message. Only the home knows this number.
 	WaitingReceives uint64 `protobuf:"varint,14,opt,name=waiting_receives,json=waitingReceives,proto3" json:"waiting_receives,omitempty"`
 	ConfigVersion   uint64 `protobuf:"varint,15,opt,name=config_version,json=configVersion,proto3" json:"config_version,omitempty"`
 	// The group gets the messages above this address.
@@ -2686,26 +2700,29 @@ type Group struct {
 	RetriesTotal  uint64 `protobuf:"varint,21,opt,name=retries_total,json=retriesTotal,proto3" json:"retries_total,omitempty"`
 	DeadTotal     uint64 `protobuf:"varint,22,opt,name=dead_total,json=deadTotal,proto3" json:"dead_total,omitempty"`
 	RedrivenTotal uint64 `protobuf:"varint,23,opt,name=redriven_total,json=redrivenTotal,proto3" json:"redriven_total,omitempty"`
-	// The oldest message that could have been finished by now, and how long it has been deliverable. 0: none, or none was
-	// found within a bounded number of reads.
+	// The oldest message that could have been finished by now, and how long that message has been deliverable. 0 means
+	// that there is no such message, or that none was found within a bounded number of reads.
 	OldestAddress uint64 `protobuf:"varint,24,opt,name=oldest_address,json=oldestAddress,proto3" json:"oldest_address,omitempty"`
 	OldestAgeMs   uint64 `protobuf:"varint,25,opt,name=oldest_age_ms,json=oldestAgeMs,proto3" json:"oldest_age_ms,omitempty"`
-	// The group in each partition, if the queue has several and the request named none. The counters above are then sums,
-	// and the other fields are those of the first partition.
+	// The group's state in each partition, if the queue has several partitions and the request named none. The counters
+	// above are then sums, and the other fields describe the first partition.
 	Partitions []*Group `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Partition  uint32   `protobuf:"varint,27,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Dead letters that are on their way to the dead-letter queue, or wait for it; they are among the dead.
+	// The number of dead letters that are moving to the dead-letter queue or waiting to move. These are also counted in
+	// dead.
 	Exports uint64 `protobuf:"varint,30,opt,name=exports,proto3" json:"exports,omitempty"`
-	// Why dead letters cannot move to the dead-letter queue; absent if they can. Only the home knows this.
+	// The reason why dead letters cannot move to the dead-letter queue. Absent if they can move. Only the home knows the
+	// reason.
 	Parked *ParkedExport `protobuf:"bytes,31,opt,name=parked,proto3" json:"parked,omitempty"`
-	// A home has not answered. In its partition only the leases that the home has recorded count as in flight, and
-	// waiting_receives and parked are left out.
+	// True if a home has not answered. For that home's partition, only the leases that the home has recorded count as in
+	// flight, and waiting_receives and parked are left out.
 	HomeUnheard bool `protobuf:"varint,32,opt,name=home_unheard,json=homeUnheard,proto3" json:"home_unheard,omitempty"`
 	// The group's message counts by state. Absent if the host does not know them.
 	Account *GroupAccount `protobuf:"bytes,33,opt,name=account,proto3" json:"account,omitempty"`
-	// The messages that the group's filter has kept out.
+	// The number of messages that the group's filter has excluded.
 	Skipped uint64 `protobuf:"varint,34,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// The filter has not judged the newest messages yet, so unfinished and account still count all of those.
+	// True if the filter has not been applied to the newest messages yet. unfinished and account still count all of those
+	// messages.
 	Sifting       bool `protobuf:"varint,35,opt,name=sifting,proto3" json:"sifting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2976,24 +2993,26 @@ func (x *Group) GetSifting() bool {
 // first five counts add up to Group.unfinished.
 type GroupAccount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A receive may get them now, unless the group is paused or at a limit.
+	// Messages that can be received now, unless the group is paused or at a limit.
 	Ready uint64 `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
-	// They are leased to consumers.
+	// Messages that are leased to consumers.
 	InFlight uint64 `protobuf:"varint,2,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	// They have failed, and wait for the end of their backoff.
+	// Messages that have failed and are waiting for their backoff to end.
 	Retrying uint64 `protobuf:"varint,3,opt,name=retrying,proto3" json:"retrying,omitempty"`
-	// They wait for the end of their delay.
+	// Messages that are waiting for their delay to end.
 	Delayed uint64 `protobuf:"varint,4,opt,name=delayed,proto3" json:"delayed,omitempty"`
-	// They wait for earlier messages: of their key, or those that fill the home's look-ahead.
+	// Messages that are waiting for earlier messages, which either have the same key or fill the home's look-ahead.
 	Blocked uint64 `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Dead    uint64 `protobuf:"varint,6,opt,name=dead,proto3" json:"dead,omitempty"`
-	// In some partition nothing is ready, and blocked messages lie beyond the look-ahead, which waiting messages fill.
+	// True if, in some partition, no message is ready, waiting messages fill the look-ahead, and blocked messages lie
+	// beyond the look-ahead.
 	LookAheadFull bool `protobuf:"varint,7,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
-	// The messages are too large or too many to read all their keys, so ready and blocked are divided by a sample.
+	// True if the split between ready and blocked is estimated from a sample, because the messages are too large or too
+	// numerous for all their keys to be read.
 	Estimated bool `protobuf:"varint,8,opt,name=estimated,proto3" json:"estimated,omitempty"`
 	// The ready messages that must wait for a rate limit, a per-key limit, or a hold.
 	Throttled uint64 `protobuf:"varint,9,opt,name=throttled,proto3" json:"throttled,omitempty"`
-	// The unfinished messages of each priority above 0, in whatever state.
+	// The number of unfinished messages, in any state, for each priority above 0.
 	ByPriority    map[uint32]uint64 `protobuf:"bytes,10,rep,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3099,7 +3118,8 @@ func (x *GroupAccount) GetByPriority() map[uint32]uint64 {
 	return nil
 }
 
-// ParkedExport is why a group's dead letters do not get to their dead-letter queue. Nothing is lost: they are tried again.
+// ParkedExport says why a group's dead letters are not reaching their dead-letter queue. No dead letter is lost,
+// because the move is retried.
 type ParkedExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Code  uint32                 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
@@ -3187,7 +3207,7 @@ func (x *ParkedExport) GetDeadLetterQueue() string {
 
 type Start struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// earliest (default), latest, address, time.
+	// The start position: earliest (the default), latest, address or time.
 	At            string `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Address       uint64 `protobuf:"varint,2,opt,name=address,proto3" json:"address,omitempty"`
 	UnixMs        uint64 `protobuf:"varint,3,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
@@ -3255,7 +3275,7 @@ type CreateGroupRequest struct {
 	// 0 lets the fleet choose.
 	HomeHost    uint64 `protobuf:"varint,5,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
 	OperationId uint64 `protobuf:"varint,6,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition     *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3387,7 +3407,7 @@ func (x *CreateGroupResponse) GetGroup() *Group {
 type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Absent: all.
+	// If absent, the call covers all partitions.
 	Partition     *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3485,10 +3505,10 @@ type DeleteGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Used by hosts while they add partitions: deletes only a group with this id, and only from a partition that is not
-	// in use yet. 0: any.
+	// Used by hosts while they add partitions. The call then deletes only a group with this id, and only from a partition
+	// that is not in use yet. 0 means any group id.
 	Id            uint64 `protobuf:"varint,4,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3593,7 +3613,7 @@ type ResetGroupRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Start *Start                 `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3706,7 +3726,7 @@ type MoveGroupRequest struct {
 	Queue  string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	ToHost uint64                 `protobuf:"varint,3,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3819,26 +3839,30 @@ type ReceiveRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Empty means $default, which the first receive creates.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// 1 to 1,000; 0 means 1.
+	// The maximum number of messages, from 1 to 1,000. 0 means 1.
 	MaxMessages uint32 `protobuf:"varint,3,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
-	// Bounds bodies, keys and headers; 0 means as much as fits. The encoded answer stays below 4 MiB in any case.
-	// At least one message is returned whatever its size.
+	// The maximum total size of bodies, keys and headers. 0 means as much as fits. The encoded answer always stays below
+	// 4 MiB, except that at least one message is returned whatever its size.
 	MaxBytes uint32 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// Long poll: up to 20,000; absent means 5,000; 0 returns at once.
+	// How long to wait for a message (long polling), up to 20,000. If absent, the wait is 5,000. If 0, the call returns
+	// at once.
 	WaitMs *uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
 	// Overrides the group's lease: 0 to 12 h.
 	LeaseMs *uint64 `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
 	// The consumer's name, for limits and `group consumers`.
 	Consumer string `protobuf:"bytes,7,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	// Read-your-writes: wait until the home has applied this index of the shard.
+	// Makes the call wait until the home has applied this index of the shard, which gives read-your-writes consistency.
 	MinIndex uint64 `protobuf:"varint,8,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
-	// Absent: every partition whose home is the host that is asked, or with `forward` every partition.
+	// If absent, the call receives from every partition whose home is on the called host. With `forward`, the call then
+	// receives from all partitions.
 	Partition *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host serves the call from the homes, of all partitions if none is named, and never answers NOT_OWNER.
+	// Lets any full host serve the call by forwarding it to the homes, so the answer is never NOT_OWNER. If no partition
+	// is named, the host uses the homes of all partitions.
 	Forward bool `protobuf:"varint,10,opt,name=forward,proto3" json:"forward,omitempty"`
-	// With key_batches: the keys of this receive do not go behind waiting keys, so a lone consumer gets the oldest first.
+	// With key_batches, the keys of this receive keep their place instead of moving behind other waiting keys. A lone
+	// consumer therefore gets the oldest messages first.
 	KeepTurn bool `protobuf:"varint,11,opt,name=keep_turn,json=keepTurn,proto3" json:"keep_turn,omitempty"`
-	// With key_batches: one message of each key, as without that option.
+	// With key_batches, returns only one message of each key, as if key_batches were off.
 	OnePerKey     bool `protobuf:"varint,12,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3965,7 +3989,7 @@ type Message struct {
 	Body    []byte                 `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
 	Headers []*Header              `protobuf:"bytes,4,rep,name=headers,proto3" json:"headers,omitempty"`
 	Key     []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
-	// 1 for the first delivery that can fail.
+	// The number of this attempt. The first delivery that can fail is attempt 1.
 	Attempt         uint32 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	PublishedUnixMs uint64 `protobuf:"varint,7,opt,name=published_unix_ms,json=publishedUnixMs,proto3" json:"published_unix_ms,omitempty"`
 	LeaseMs         uint64 `protobuf:"varint,8,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
@@ -4118,7 +4142,7 @@ func (x *Message) GetPriority() uint32 {
 	return 0
 }
 
-// PartitionHome says where a group of one partition is served; host 0 is not known now.
+// PartitionHome says which host is a group's home in one partition. Host 0 means that the home is currently unknown.
 type PartitionHome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -4191,14 +4215,16 @@ type ReceiveResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	Epoch    uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// When no partition was named: the partitions that other hosts are home to.
+	// The partitions whose homes are on other hosts. Set if the request named no partition.
 	Elsewhere []*PartitionHome `protobuf:"bytes,3,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// As in PublishResponse.
 	Partitions uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// A warning for people. It is set if the receive has created the default group beside named groups, and until the
-	// default group has acked a message. A default group that nobody consumes keeps every message.
+	// A human-readable warning. The warning is set if the receive has created the default group in a queue that has named
+	// groups, and stays set until the default group has acked a message. A default group that nobody consumes keeps every
+	// message.
 	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
-	// Set beside elsewhere if every partition that this host serves has refused with GROUP_PAUSED or CONSUMER_LIMIT.
+	// Set together with elsewhere if every partition that this host serves has refused the receive with GROUP_PAUSED or
+	// CONSUMER_LIMIT.
 	HeldUp        *ErrorDetail `protobuf:"bytes,6,opt,name=held_up,json=heldUp,proto3" json:"held_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4286,13 +4312,13 @@ type ClaimIdleRequest struct {
 	// The minimum time since a lease was granted, extended, or taken over from another home: 0 to 12 h. 0 claims every
 	// lease.
 	MinIdleMs uint64 `protobuf:"varint,4,opt,name=min_idle_ms,json=minIdleMs,proto3" json:"min_idle_ms,omitempty"`
-	// 1 to 1,000; 0 means 1. Those idle longest come first.
+	// The maximum number of messages, from 1 to 1,000. 0 means 1. The messages that have been idle longest come first.
 	MaxMessages uint32 `protobuf:"varint,5,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
 	// As in ReceiveRequest. At least one message is claimed whatever its size, unless strict_max_bytes is set.
 	MaxBytes uint32 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Overrides the group's lease: 0 to 12 h.
 	LeaseMs *uint64 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
-	// Absent: all, one after the other, until max_messages are claimed.
+	// If absent, the call goes through all partitions in turn until max_messages are claimed.
 	Partition *uint32 `protobuf:"varint,8,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Apply max_bytes to the first message too.
 	StrictMaxBytes bool `protobuf:"varint,9,opt,name=strict_max_bytes,json=strictMaxBytes,proto3" json:"strict_max_bytes,omitempty"`
@@ -4396,7 +4422,7 @@ func (x *ClaimIdleRequest) GetStrictMaxBytes() bool {
 type ClaimIdleResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// Messages that had no attempt left.
+	// The number of messages that became dead letters because they had no attempt left.
 	DeadLettered uint32 `protobuf:"varint,2,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
 	// Messages that were settled in the same moment, or were released because the answer had no room for them.
 	Skipped       uint32 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
@@ -4468,9 +4494,9 @@ type AckRequest struct {
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
+	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host forwards the call to the home.
+	// Lets any full host accept the call and forward it to the home.
 	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ConsumeSettle.
 	Patient bool `protobuf:"varint,6,opt,name=patient,proto3" json:"patient,omitempty"`
@@ -4575,9 +4601,9 @@ type NackRequest struct {
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	DelayMs  *uint64                `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	Reason   string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
+	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host forwards the call to the home.
+	// Lets any full host accept the call and forward it to the home.
 	Forward       bool `protobuf:"varint,7,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4667,22 +4693,22 @@ type ReleaseRequest struct {
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
+	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host forwards the call to the home.
+	// Lets any full host accept the call and forward it to the home.
 	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
-	// The leases last until they run out, and then count no attempt.
+	// The leases stay open until they expire, and their expiry counts no attempt.
 	AtLeaseEnd bool `protobuf:"varint,6,opt,name=at_lease_end,json=atLeaseEnd,proto3" json:"at_lease_end,omitempty"`
-	// In place of receipts: the name of a consumer that stops. A single active consumer gives up its place, in every
-	// partition if none is named. A stream that is closed in good order does this by itself.
+	// The name of a consumer that is stopping, given instead of receipts. A single active consumer gives up that role, in
+	// every partition if none is named. A stream that is closed cleanly does this automatically.
 	Leaving string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// The messages are redelivered after this long: up to the queue's max_delay_ms or 12 h, whichever is longer.
 	DelayMs uint64 `protobuf:"varint,8,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
-	// "key" or "group": puts each message's key, or the group in each message's partition, on hold. Nothing on hold is
-	// delivered during delay_ms, which must then be 1 ms to 12 h. "key" needs key order, a fair group or a limit per key.
-	// A hold ends if the group's home changes.
+	// "key" puts each message's key on hold, and "group" puts the group on hold in each message's partition. Nothing on
+	// hold is delivered during delay_ms, which must then be 1 ms to 12 h. "key" requires key order, a fair group or a
+	// per-key limit. A hold ends if the group's home changes.
 	Hold string `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
-	// No consumer has got the messages, so they do not count against a rate.
+	// Declares that the messages never reached a consumer, so they do not count against a rate limit.
 	Unsent        bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4794,9 +4820,9 @@ type RejectRequest struct {
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	Reason   string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
+	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host forwards the call to the home.
+	// Lets any full host accept the call and forward it to the home.
 	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4880,9 +4906,9 @@ type ExtendRequest struct {
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	LeaseMs  uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// If absent, the receipts name the partitions. Any full host then answers if the queue has several.
+	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Any full host forwards the call to the home.
+	// Lets any full host accept the call and forward it to the home.
 	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4960,7 +4986,8 @@ func (x *ExtendRequest) GetForward() bool {
 	return false
 }
 
-// SettleResult answers one receipt, in the request's order. The call itself is OK even when some were refused.
+// SettleResult is the result for one receipt. Results are in the order of the request. The call itself returns OK even
+// if some receipts were refused.
 type SettleResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0 means OK.
@@ -4971,8 +4998,8 @@ type SettleResult struct {
 	// True if the message was already finished.
 	Already bool   `protobuf:"varint,5,opt,name=already,proto3" json:"already,omitempty"`
 	Effect  Effect `protobuf:"varint,6,opt,name=effect,proto3,enum=tierq.v1.Effect" json:"effect,omitempty"`
-	// For a release with a delay, when the message may be redelivered. A host that does not support such delays leaves it
-	// 0.
+	// For a release with a delay, the time from which the message may be redelivered. A host that does not support such
+	// delays returns 0.
 	NotBeforeUnixMs uint64 `protobuf:"varint,7,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -5108,11 +5135,11 @@ type PublishStreamResponse struct {
 	//	*PublishStreamResponse_Published
 	//	*PublishStreamResponse_Refused
 	Outcome isPublishStreamResponse_Outcome `protobuf_oneof:"outcome"`
-	// How long the host took from reading the request to this answer, in microseconds; at least 1, or 0 if unknown. The
-	// rest of the latency that a client measures is spent in the network.
+	// The time that the host took from reading the request to sending this answer, in microseconds. The value is at least
+	// 1, or 0 if unknown. The rest of the latency that a client measures is spent in the network.
 	ServedUs uint32 `protobuf:"varint,3,opt,name=served_us,json=servedUs,proto3" json:"served_us,omitempty"`
-	// The request that this answers, counted from 1, if the stream has `Tierq-Answers: numbered`. 0: the oldest
-	// unanswered request.
+	// The number of the request that this response answers, counted from 1, if the stream has `Tierq-Answers: numbered`.
+	// 0 means the oldest unanswered request.
 	Request       uint64 `protobuf:"varint,4,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5215,13 +5242,14 @@ type ConsumeStart struct {
 	// whatever its size.
 	WindowMessages uint32 `protobuf:"varint,5,opt,name=window_messages,json=windowMessages,proto3" json:"window_messages,omitempty"`
 	WindowBytes    uint32 `protobuf:"varint,6,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
-	// Without `forward` it must be named when the queue has several: a consumer has a stream for each.
+	// Required if the queue has several partitions and `forward` is not set. A consumer then opens one stream for each
+	// partition.
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// How many messages the consumer works on at once, in order of delivery. If the stream breaks, only that many leases
-	// count an attempt when they run out. 0: all leases count.
+	// count an attempt when they expire. If 0, every lease counts an attempt.
 	Handlers uint32 `protobuf:"varint,8,opt,name=handlers,proto3" json:"handlers,omitempty"`
-	// Any full host serves the stream from the homes, of all partitions if none is named. The stream continues when a
-	// home changes.
+	// Lets any full host serve the stream from the homes. If no partition is named, the host uses the homes of all
+	// partitions. The stream continues when a home changes.
 	Forward bool `protobuf:"varint,9,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ReceiveRequest.
 	OnePerKey     bool `protobuf:"varint,10,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
@@ -5340,8 +5368,8 @@ type ConsumeSettle struct {
 	DelayMs *uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	Reason  string  `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	LeaseMs uint64  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// For an ack whose answer nobody waits for. The home may batch it with other acks for up to 10 ms, or 20 ms while
-	// another batch is in flight. The ack frees room in the window at once.
+	// Marks an ack whose answer the client does not wait for. The home may batch the ack with other acks for up to 10 ms,
+	// or 20 ms while another batch is in flight. The ack frees room in the window at once.
 	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
 	// For an ack, as in AckRequest.
 	AcrossHomes bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
@@ -5460,13 +5488,14 @@ func (x *ConsumeSettle) GetUnsent() bool {
 	return false
 }
 
-// ConsumeWindow replaces the stream's window. 0 messages pause the stream. A smaller window takes nothing back.
+// ConsumeWindow replaces the stream's window. A window of 0 messages pauses the stream. A smaller window does not take
+// back messages that were already delivered.
 type ConsumeWindow struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages uint32                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
-	// 0: as it was.
+	// 0 keeps the current byte limit.
 	Bytes uint32 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Returned in ConsumeWindowed; 0 wants none.
+	// An id that is returned in ConsumeWindowed. If 0, no ConsumeWindowed is sent.
 	Id            uint64 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5642,9 +5671,9 @@ type ConsumeStarted struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	WindowMessages uint32                 `protobuf:"varint,1,opt,name=window_messages,json=windowMessages,proto3" json:"window_messages,omitempty"`
 	WindowBytes    uint32                 `protobuf:"varint,2,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
-	// The host answers windows that have an id.
+	// True if the host sends ConsumeWindowed for each ConsumeWindow that has an id.
 	Windowed bool `protobuf:"varint,3,opt,name=windowed,proto3" json:"windowed,omitempty"`
-	// How many partitions the queue has, as this host knows; 0: it does not say.
+	// The number of partitions in the queue, as known to this host. 0 means that the host does not report the number.
 	Partitions    uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5711,7 +5740,7 @@ func (x *ConsumeStarted) GetPartitions() uint32 {
 type ConsumeMessages struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// As in ReceiveResponse, and at most once in a stream.
+	// As in ReceiveResponse. The warning is sent at most once per stream.
 	Warning       string `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5985,7 +6014,7 @@ type ConsumeResponse_Windowed struct {
 }
 
 type ConsumeResponse_Partitions struct {
-	// The queue's number of partitions, which has increased.
+	// The queue's new number of partitions, sent when the number has increased.
 	Partitions uint32 `protobuf:"varint,5,opt,name=partitions,proto3,oneof"`
 }
 
@@ -6010,10 +6039,12 @@ type DeadLetter struct {
 	Headers            []*Header              `protobuf:"bytes,7,rep,name=headers,proto3" json:"headers,omitempty"`
 	Key                []byte                 `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	Partition          uint32                 `protobuf:"varint,9,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The dead letter's position in the line for the dead-letter queue; 0 if it stays in the group.
+	// The dead letter's position among those waiting to move to the dead-letter queue. 0 if the dead letter stays in the
+	// group.
 	ExportNumber uint64 `protobuf:"varint,12,opt,name=export_number,json=exportNumber,proto3" json:"export_number,omitempty"`
-	// pending: it waits, and can be redriven and purged; exporting: it is being published to target_shard, and cannot; empty:
-	// it stays here.
+	// "pending" means that the dead letter is waiting to move, and can be redriven or purged. "exporting" means that the
+	// dead letter is being published to target_shard, and cannot be redriven or purged. If empty, the dead letter stays
+	// in the group.
 	ExportState   string `protobuf:"bytes,13,opt,name=export_state,json=exportState,proto3" json:"export_state,omitempty"`
 	TargetShard   uint64 `protobuf:"varint,14,opt,name=target_shard,json=targetShard,proto3" json:"target_shard,omitempty"`
 	Priority      uint32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
@@ -6152,8 +6183,8 @@ type ListDeadLettersRequest struct {
 	// Selects the dead letters whose reason has this prefix, and that have been dead for at least this long.
 	ReasonPrefix string `protobuf:"bytes,5,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64 `protobuf:"varint,6,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition at from_address. A list of addresses applies to one
-	// partition.
+	// If absent, the call goes through all partitions in turn, beginning with from_partition at from_address. A list of
+	// addresses applies to one partition.
 	Partition     *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	FromPartition uint32  `protobuf:"varint,8,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6249,7 +6280,7 @@ func (x *ListDeadLettersRequest) GetFromPartition() uint32 {
 type ListDeadLettersResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	DeadLetters []*DeadLetter          `protobuf:"bytes,1,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// Continue from here; 0: the end.
+	// The address at which the next page begins. 0 means that this page is the last.
 	NextAddress uint64 `protobuf:"varint,2,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	// The partition of next_address, if the request named none.
 	NextPartition uint32 `protobuf:"varint,3,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
@@ -6312,19 +6343,20 @@ type RedriveDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// Empty: all.
+	// If empty, the call applies to all addresses.
 	Addresses []uint64 `protobuf:"varint,3,rep,packed,name=addresses,proto3" json:"addresses,omitempty"`
-	// Without addresses: the selection, the address to start from, and the maximum number (0: no limit).
+	// These four fields apply if addresses is empty. reason_prefix and older_than_ms select the dead letters,
+	// from_address is the address to start from, and limit is the maximum number (0 means no limit).
 	ReasonPrefix string `protobuf:"bytes,4,opt,name=reason_prefix,json=reasonPrefix,proto3" json:"reason_prefix,omitempty"`
 	OlderThanMs  uint64 `protobuf:"varint,5,opt,name=older_than_ms,json=olderThanMs,proto3" json:"older_than_ms,omitempty"`
 	FromAddress  uint64 `protobuf:"varint,6,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	Limit        uint64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// The maximum number a second; 0: no limit.
+	// The maximum number of dead letters to redrive per second. 0 means no limit.
 	RatePerSecond uint32 `protobuf:"varint,8,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
-	// Count only.
+	// Only counts the dead letters, and changes nothing.
 	DryRun bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition at from_address. A list of addresses applies to one
-	// partition.
+	// If absent, the call goes through all partitions in turn, beginning with from_partition at from_address. A list of
+	// addresses applies to one partition.
 	Partition     *uint32 `protobuf:"varint,10,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	FromPartition uint32  `protobuf:"varint,11,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6442,7 +6474,7 @@ type RedriveDeadLettersResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Redriven uint64                 `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
 	Skipped  uint64                 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// Where to continue, if the limit or the call's deadline ended the call. 0: the end.
+	// The address to continue from, if the limit or the call's deadline ended the call. 0 means that nothing is left.
 	NextAddress uint64 `protobuf:"varint,3,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	// With dry_run, how many dead letters the call would have changed.
 	Matched uint64 `protobuf:"varint,4,opt,name=matched,proto3" json:"matched,omitempty"`
@@ -6528,8 +6560,8 @@ type PurgeDeadLettersRequest struct {
 	FromAddress  uint64 `protobuf:"varint,6,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	Limit        uint64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	DryRun       bool   `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Absent: all, one after the other, beginning with from_partition at from_address. A list of addresses applies to one
-	// partition.
+	// If absent, the call goes through all partitions in turn, beginning with from_partition at from_address. A list of
+	// addresses applies to one partition.
 	Partition     *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	FromPartition uint32  `protobuf:"varint,10,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6709,35 +6741,39 @@ type Host struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Role  string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// Empty for a witness, and for a host that has no address for clients. Stay with the address that you have.
+	// Empty for a witness, and for a host that has no address for clients. In that case, keep using the address that you
+	// already have.
 	Api    string `protobuf:"bytes,3,opt,name=api,proto3" json:"api,omitempty"`
 	Domain string `protobuf:"bytes,4,opt,name=domain,proto3" json:"domain,omitempty"`
 	Alive  bool   `protobuf:"varint,5,opt,name=alive,proto3" json:"alive,omitempty"`
 	// Set on the host that answers.
 	Self     bool   `protobuf:"varint,6,opt,name=self,proto3" json:"self,omitempty"`
 	SilentMs uint64 `protobuf:"varint,7,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
-	// api is empty because the host's file has an unspecified address, such as 0.0.0.0:7188.
+	// True if api is empty because the host's configuration file has an unspecified address, such as 0.0.0.0:7188.
 	ApiUnspecified bool `protobuf:"varint,8,opt,name=api_unspecified,json=apiUnspecified,proto3" json:"api_unspecified,omitempty"`
-	// The live hosts from which nothing arrives at this host's Raft port or peer port. Two hosts cannot vote for each
-	// other while either lists the other in raft_cut_from.
+	// The live hosts from which no traffic arrives at this host's Raft port (raft_cut_from) or peer port (peer_cut_from).
+	// Two hosts cannot vote for each other while either lists the other in raft_cut_from.
 	RaftCutFrom []uint64 `protobuf:"varint,9,rep,packed,name=raft_cut_from,json=raftCutFrom,proto3" json:"raft_cut_from,omitempty"`
 	PeerCutFrom []uint64 `protobuf:"varint,10,rep,packed,name=peer_cut_from,json=peerCutFrom,proto3" json:"peer_cut_from,omitempty"`
-	// The host's last process has refused to run. The event host-refused has its reason.
+	// True if the host's last process refused to run. The event host-refused gives the reason.
 	Refused bool `protobuf:"varint,11,opt,name=refused,proto3" json:"refused,omitempty"`
-	// The host's cold replicas that have missed entries, and wait for their turn to catch up.
+	// The number of the host's cold replicas that have missed entries and are waiting for their turn to catch up.
 	ColdBehind uint32 `protobuf:"varint,12,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
-	// The host is alive, and still compares its cold replicas with the others, so cold_behind may rise.
+	// True if the host is alive and is still comparing its cold replicas with the other replicas, so cold_behind may
+	// rise.
 	ColdComparing bool `protobuf:"varint,13,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
 	// The host's health, judged from the reports of all hosts: healthy, slow, stalled, cut-off or gone. A host that only
 	// other hosts can reach counts as neither alive nor gone.
 	Health string `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
-	// The part that makes the host slow, stalled or cut off: disk, engine or links.
+	// The component that makes the host slow, stalled or cut off: disk, engine or links.
 	HealthCause string `protobuf:"bytes,15,opt,name=health_cause,json=healthCause,proto3" json:"health_cause,omitempty"`
-	// How long a stalled host has made no progress, or how long a write or a round trip of a slow host takes.
+	// For a stalled host, how long the host has made no progress. For a slow host, how long a write or a round trip
+	// takes.
 	HealthDelayMs uint64 `protobuf:"varint,16,opt,name=health_delay_ms,json=healthDelayMs,proto3" json:"health_delay_ms,omitempty"`
 	// The host is healthy, but was degraded recently. Its leaders and homes have not returned yet.
 	Recovering bool `protobuf:"varint,17,opt,name=recovering,proto3" json:"recovering,omitempty"`
-	// The hosts whose calls reach this host's peer port through a third host. They are in peer_cut_from too.
+	// The hosts whose calls reach this host's peer port through a third host. These hosts are also listed in
+	// peer_cut_from.
 	PeerRelays []*PeerRelay `protobuf:"bytes,18,rep,name=peer_relays,json=peerRelays,proto3" json:"peer_relays,omitempty"`
 	// The hosts whose Raft link with this host loses packets, or has a round trip that is too long for a commit.
 	RaftSlowWith  []uint64 `protobuf:"varint,19,rep,packed,name=raft_slow_with,json=raftSlowWith,proto3" json:"raft_slow_with,omitempty"`
@@ -6908,7 +6944,8 @@ func (x *Host) GetRaftSlowWith() []uint64 {
 	return nil
 }
 
-// A third host carries the calls of one host to the peer port of another. It carries no Raft messages.
+// PeerRelay describes a third host that relays one host's calls to the peer port of another host. Raft messages are not
+// relayed.
 type PeerRelay struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FromHost      uint64                 `protobuf:"varint,1,opt,name=from_host,json=fromHost,proto3" json:"from_host,omitempty"`
@@ -7007,12 +7044,12 @@ type FleetStatusResponse struct {
 	CatalogVersion     uint64                 `protobuf:"varint,6,opt,name=catalog_version,json=catalogVersion,proto3" json:"catalog_version,omitempty"`
 	CatalogLeaderHost  uint64                 `protobuf:"varint,7,opt,name=catalog_leader_host,json=catalogLeaderHost,proto3" json:"catalog_leader_host,omitempty"`
 	CatalogLeaderEpoch uint64                 `protobuf:"varint,8,opt,name=catalog_leader_epoch,json=catalogLeaderEpoch,proto3" json:"catalog_leader_epoch,omitempty"`
-	// Of the host that answers.
+	// The open files of the host that answers.
 	OpenFiles *OpenFiles `protobuf:"bytes,9,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
-	// The tenant that the call was made for; "default" if the call named an unknown one.
+	// The tenant that the call was made for, or "default" if the call named an unknown tenant.
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The hosts with which the fleet was formed, and which have not joined it yet. They have no vote, and hosts lacks
-	// them.
+	// The hosts that were named when the fleet was formed, but have not joined yet. These hosts have no vote, and are not
+	// listed in the field hosts.
 	UnjoinedHosts []uint64 `protobuf:"varint,11,rep,packed,name=unjoined_hosts,json=unjoinedHosts,proto3" json:"unjoined_hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7127,10 +7164,10 @@ func (x *FleetStatusResponse) GetUnjoinedHosts() []uint64 {
 
 type OpenFiles struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The process's limit of open files, and the least that is advised for it.
+	// The process's limit on open files, and the recommended minimum for that limit.
 	Limit   uint64 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	Advised uint64 `protobuf:"varint,2,opt,name=advised,proto3" json:"advised,omitempty"`
-	// Connections of clients now, and how many the limit allows.
+	// The current number of client connections, and the number of connections that the limit allows.
 	Connections    uint64 `protobuf:"varint,3,opt,name=connections,proto3" json:"connections,omitempty"`
 	MaxConnections uint64 `protobuf:"varint,4,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -7252,7 +7289,7 @@ type ReplicaDigest struct {
 	ReplicaId    uint64                 `protobuf:"varint,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Host         uint64                 `protobuf:"varint,2,opt,name=host,proto3" json:"host,omitempty"`
 	AppliedIndex uint64                 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// Hex.
+	// The digest in hexadecimal.
 	Digest        string `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
 	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7532,9 +7569,9 @@ func (x *BenchProposeResponse) GetP99Us() uint64 {
 type PurgeQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Absent: all; to_address needs it when there are several.
+	// If absent, the call purges all partitions. Required with to_address if the queue has several partitions.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// Purge everything up to here. Exactly one of to_address and all is given.
+	// Purges every message up to this address. Set exactly one of the fields to_address and all.
 	ToAddress uint64 `protobuf:"varint,3,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
 	All       bool   `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
 	// Repeating a purge with the same operation id removes no further messages; 0 lets the host choose an id. An id is
@@ -7611,11 +7648,11 @@ func (x *PurgeQueueRequest) GetOperationId() uint64 {
 
 type PurgeQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Messages that this call removed; 0 when the operation had been done before.
+	// The number of messages that this call removed. 0 if the operation had already been done.
 	Purged uint64 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
-	// Everything up to here is gone.
+	// Every message up to this address has been removed.
 	PurgedTo uint64 `protobuf:"varint,2,opt,name=purged_to,json=purgedTo,proto3" json:"purged_to,omitempty"`
-	// The operation id was used before: the first call has taken effect.
+	// True if the operation id was used before, which means that the first call has taken effect.
 	Repeated      bool `protobuf:"varint,3,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7675,9 +7712,10 @@ func (x *PurgeQueueResponse) GetRepeated() bool {
 type ConfigureQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// All options; a zero means the default. options.version must be the version that DescribeQueue returned.
+	// The complete set of options, in which a zero value means the default. options.version must be the version that
+	// DescribeQueue returned.
 	Options *QueueOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
-	// In place of options: replaces all labels.
+	// Replaces all labels. Set this field instead of options.
 	NewLabels     *QueueLabels `protobuf:"bytes,3,opt,name=new_labels,json=newLabels,proto3" json:"new_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7834,7 +7872,7 @@ func (x *ConfigureQueueResponse) GetQueue() *Queue {
 type GrowQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// The new total number of partitions; not with cancel.
+	// The new total number of partitions. Cannot be combined with cancel.
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// Removes the new partitions that are not in use yet.
 	Cancel        bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
@@ -7939,7 +7977,7 @@ func (x *GrowQueueResponse) GetQueue() *Queue {
 
 type ListGrowthsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: all.
+	// If empty, the call covers all queues.
 	Queue         string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8032,18 +8070,19 @@ type Growth struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	From  uint32                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	To    uint32                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	// shards: each new partition needs a leader and its witness; groups: the groups are being created in the new
-	// partitions; last-look: the partitions are in use, and the groups are checked once more.
+	// The current phase. In "shards", each new partition needs a leader and its witness. In "groups", the groups are
+	// being created in the new partitions. In "last-look", the partitions are in use, and the groups are checked once
+	// more.
 	Phase string `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
 	// When the change began, by the clock of the host that got the request, and how long it has taken; 0 if unknown.
 	BeganUnixMs uint64 `protobuf:"varint,5,opt,name=began_unix_ms,json=beganUnixMs,proto3" json:"began_unix_ms,omitempty"`
 	ForMs       uint64 `protobuf:"varint,6,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
 	// What the change waits for; empty if nothing is known to block it.
 	Waits string `protobuf:"bytes,7,opt,name=waits,proto3" json:"waits,omitempty"`
-	// The shard that the change waits for, and that shard's future partition; 0: none.
+	// The shard that the change is waiting for, and the partition that this shard will hold. 0 means none.
 	Shard     uint64 `protobuf:"varint,8,opt,name=shard,proto3" json:"shard,omitempty"`
 	Partition uint32 `protobuf:"varint,9,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The host that does the work; 0: the catalog has no leader.
+	// The host that does the work. 0 means that the catalog has no leader.
 	Host          uint64 `protobuf:"varint,10,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8330,11 +8369,11 @@ type ConfigureGroupRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Empty means $default.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// All of the policy; a zero means the default.
+	// The complete policy, in which a zero value means the default.
 	Config *GroupConfig `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
 	// The config version that ListGroups returned.
 	ExpectedVersion uint64 `protobuf:"varint,4,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8453,7 +8492,7 @@ type PauseGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition     *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8558,7 +8597,7 @@ type ResumeGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Absent: all.
+	// If absent, the call applies to all partitions.
 	Partition     *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8665,7 +8704,7 @@ type ListConsumersRequest struct {
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Also lists each consumer's leased messages: the first 1,000 by address.
 	WithMessages bool `protobuf:"varint,3,opt,name=with_messages,json=withMessages,proto3" json:"with_messages,omitempty"`
-	// Absent: all.
+	// If absent, the call covers all partitions.
 	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8808,10 +8847,10 @@ func (x *HeldMessage) GetPartition() uint32 {
 
 type Consumer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: consumers that have not named themselves, together.
+	// The entry with an empty name combines all consumers that gave no name.
 	Name     string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	InFlight uint64 `protobuf:"varint,2,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	// The single active consumer.
+	// True if this consumer is the single active consumer.
 	Active        bool           `protobuf:"varint,3,opt,name=active,proto3" json:"active,omitempty"`
 	Messages      []*HeldMessage `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -8976,8 +9015,8 @@ type ExplainGroupRequest struct {
 	// first message in a queue with key order, and otherwise the key's limits.
 	Address uint64 `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	Key     []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	// Required with an address if the queue has several partitions. A key determines its own partition. If absent for a
-	// whole group: all.
+	// Required with an address if the queue has several partitions. A key determines its own partition. If absent in a
+	// request for a whole group, the call covers all partitions.
 	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9050,32 +9089,34 @@ func (x *ExplainGroupRequest) GetPartition() uint32 {
 
 type ExplainGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// unknown, not-owned, finished, filtered, dead, expired, delayed, retrying, leased, blocked, unresolved,
+	// One of: unknown, not-owned, finished, filtered, dead, expired, delayed, retrying, leased, blocked, unresolved,
 	// paused-group, paused-queue, no-home-lease, in-flight-limit, rate-limit, key-limit, held, outranked,
-	// beyond-look-ahead, ready; for a group as a whole also idle, dead-letters-parked.
+	// beyond-look-ahead or ready. For a whole group, the verdict can also be idle or dead-letters-parked.
 	Verdict string `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
-	// One sentence: what holds it up, until when, and what to do.
+	// One sentence that says what is preventing delivery, until when, and what to do.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// The message that is explained; of a key, its first unfinished one. 0: none.
+	// The address of the message that is explained. For a key, this is the key's first unfinished message. 0 means none.
 	Address  uint64 `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	Attempts uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Reason   string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// When it may be delivered again (retrying) or for the first time (delayed), or when a rate or a hold lets it go.
+	// The time when the message may be redelivered (retrying) or first delivered (delayed), or when a rate limit or a
+	// hold allows the delivery.
 	NotBeforeUnixMs uint64 `protobuf:"varint,6,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
 	// The end of the lease, if the lease has been replicated.
 	LeaseDeadlineUnixMs uint64 `protobuf:"varint,7,opt,name=lease_deadline_unix_ms,json=leaseDeadlineUnixMs,proto3" json:"lease_deadline_unix_ms,omitempty"`
 	LeaseConsumer       string `protobuf:"bytes,8,opt,name=lease_consumer,json=leaseConsumer,proto3" json:"lease_consumer,omitempty"`
-	// The message of the same key that must be finished first; for a whole group, the first that fills the look-ahead.
+	// The message of the same key that must be finished first. For a whole group, the first of the messages that fill the
+	// look-ahead.
 	BlockedBy uint64 `protobuf:"varint,9,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	Key       []byte `protobuf:"bytes,10,opt,name=key,proto3" json:"key,omitempty"`
-	// How many messages of the key follow its first one, among those that were searched.
+	// How many of the searched messages have the same key and follow the key's first message.
 	Behind uint64 `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`
-	// The group at its home.
+	// This field and the following fields describe the group as its home sees it.
 	HomeHost uint64 `protobuf:"varint,12,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
 	Epoch    uint64 `protobuf:"varint,13,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// open, waiting, or why the home may not deliver.
+	// The state of the home: open, waiting, or the reason why the home may not deliver.
 	HomeState string `protobuf:"bytes,14,opt,name=home_state,json=homeState,proto3" json:"home_state,omitempty"`
-	// Ready, in_flight, retrying, blocked_messages and dead are those of account.
+	// The fields ready, in_flight, retrying, blocked_messages and dead repeat the counts in account.
 	Ready           uint64 `protobuf:"varint,15,opt,name=ready,proto3" json:"ready,omitempty"`
 	InFlight        uint64 `protobuf:"varint,16,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	MaxInFlight     uint64 `protobuf:"varint,17,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
@@ -9087,9 +9128,10 @@ type ExplainGroupResponse struct {
 	Unfinished      uint64 `protobuf:"varint,23,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	Dead            uint64 `protobuf:"varint,24,opt,name=dead,proto3" json:"dead,omitempty"`
 	Partition       uint32 `protobuf:"varint,25,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Of a group as a whole, in a queue of several partitions: each. Counters above are sums; the verdict is that of a
-	// partition that is held up as a whole, else of one that has messages ready, in flight, retrying or delayed, in that
-	// order. The counters beside a key or an address are of its partition alone.
+	// One entry for each partition, if a whole group is explained and the queue has several partitions. The counters
+	// above are then sums. The verdict comes from a partition that is held up as a whole, or otherwise from a partition
+	// that has messages ready, in flight, retrying or delayed, in that order of preference. If a key or an address is
+	// explained, the counters cover only its partition.
 	Partitions []*ExplainGroupResponse `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The whole group's messages by state.
 	Account       *GroupAccount `protobuf:"bytes,27,opt,name=account,proto3" json:"account,omitempty"`
@@ -9316,7 +9358,7 @@ func (x *ExplainGroupResponse) GetAccount() *GroupAccount {
 	return nil
 }
 
-// DelayedPosition is a place in the order of the delayed messages.
+// DelayedPosition is a position in the ordered list of delayed messages.
 type DelayedPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	VisibleUnixMs uint64                 `protobuf:"varint,1,opt,name=visible_unix_ms,json=visibleUnixMs,proto3" json:"visible_unix_ms,omitempty"`
@@ -9382,10 +9424,10 @@ type DelayedMessage struct {
 	Address         uint64                 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
 	VisibleUnixMs   uint64                 `protobuf:"varint,2,opt,name=visible_unix_ms,json=visibleUnixMs,proto3" json:"visible_unix_ms,omitempty"`
 	PublishedUnixMs uint64                 `protobuf:"varint,3,opt,name=published_unix_ms,json=publishedUnixMs,proto3" json:"published_unix_ms,omitempty"`
-	// Of body, headers and key.
+	// The total size of the body, headers and key.
 	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Key   []byte `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
-	// With with_bodies only.
+	// Set only if the request has with_bodies.
 	Body          []byte    `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
 	Headers       []*Header `protobuf:"bytes,7,rep,name=headers,proto3" json:"headers,omitempty"`
 	Partition     uint32    `protobuf:"varint,8,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -9490,7 +9532,7 @@ func (x *DelayedMessage) GetPriority() uint32 {
 type ListDelayedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Absent: all, in one order.
+	// If absent, the call lists the messages of all partitions, merged into one order.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Continue after this position.
 	After *DelayedPosition `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
@@ -9578,11 +9620,12 @@ func (x *ListDelayedRequest) GetCount() bool {
 type ListDelayedResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*DelayedMessage      `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// Continue from here; absent: the end.
+	// The position to continue from. If absent, this page is the last.
 	Next *DelayedPosition `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
 	// All messages in the index of delays, including due ones that some group has not finished.
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	// With count: the messages that are not due yet, from `after` on. A partition stops counting at 1,048,576.
+	// If the request has count, the number of messages that are not due yet, from `after` on. Each partition stops
+	// counting at 1,048,576.
 	NotDue        uint64 `protobuf:"varint,4,opt,name=not_due,json=notDue,proto3" json:"not_due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9652,7 +9695,7 @@ type CancelDelayedRequest struct {
 	// Required if the queue has several partitions.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	Address   uint64  `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
-	// The call is refused if the message is no longer due at this time. 0: no check.
+	// The call is refused if the message's due time no longer equals this value. 0 skips the check.
 	ExpectedVisibleUnixMs uint64 `protobuf:"varint,4,opt,name=expected_visible_unix_ms,json=expectedVisibleUnixMs,proto3" json:"expected_visible_unix_ms,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
@@ -9723,7 +9766,7 @@ type RescheduleDelayedRequest struct {
 	Partition             *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	Address               uint64  `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	ExpectedVisibleUnixMs uint64  `protobuf:"varint,4,opt,name=expected_visible_unix_ms,json=expectedVisibleUnixMs,proto3" json:"expected_visible_unix_ms,omitempty"`
-	// From now on, 1 to the queue's limit.
+	// The new delay, counted from now. The range is 1 to the queue's limit.
 	DelayMs       uint64 `protobuf:"varint,5,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9797,7 +9840,7 @@ func (x *RescheduleDelayedRequest) GetDelayMs() uint64 {
 type ChangeDelayedResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Address uint64                 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
-	// When it becomes due; 0 after a cancel.
+	// The time when the message becomes due. 0 after a cancel.
 	VisibleUnixMs uint64 `protobuf:"varint,2,opt,name=visible_unix_ms,json=visibleUnixMs,proto3" json:"visible_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9850,19 +9893,19 @@ func (x *ChangeDelayedResponse) GetVisibleUnixMs() uint64 {
 type BrowseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Absent: all, one after the other.
+	// If absent, the call reads all partitions in turn.
 	Partition *uint32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// From here on; 0 means the oldest.
+	// The address to start from. 0 means the oldest message.
 	FromAddress uint64 `protobuf:"varint,3,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Bodies are truncated to this many bytes; absent means whole.
+	// Bodies are truncated to this many bytes. If absent, whole bodies are returned.
 	MaxBodyBytes *uint32 `protobuf:"varint,5,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
-	// With no partition named: where to begin.
+	// The partition to start from, if the request names no partition.
 	FromPartition uint32 `protobuf:"varint,6,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
-	// Only the messages that this filter matches. A call reads for about a second, so a page may be empty.
+	// Returns only the messages that this filter matches. A call reads for about a second, so a page may be empty.
 	Filter *Filter `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
-	// With filter: returns no messages, and only counts.
+	// If set together with filter, the call only counts the messages and returns none.
 	Count         bool `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9958,20 +10001,20 @@ type BrowsedMessage struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Address         uint64                 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
 	PublishedUnixMs uint64                 `protobuf:"varint,2,opt,name=published_unix_ms,json=publishedUnixMs,proto3" json:"published_unix_ms,omitempty"`
-	// 0: not delayed.
+	// The time when the message becomes due. 0 means that the message is not delayed.
 	VisibleUnixMs uint64 `protobuf:"varint,3,opt,name=visible_unix_ms,json=visibleUnixMs,proto3" json:"visible_unix_ms,omitempty"`
-	// 0: never.
+	// The time when the message expires. 0 means never.
 	ExpiresUnixMs uint64    `protobuf:"varint,4,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
 	Key           []byte    `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	Headers       []*Header `protobuf:"bytes,6,rep,name=headers,proto3" json:"headers,omitempty"`
 	Body          []byte    `protobuf:"bytes,7,opt,name=body,proto3" json:"body,omitempty"`
-	// Of the whole body.
+	// The size of the whole body, even if body is truncated.
 	BodyBytes  uint64 `protobuf:"varint,8,opt,name=body_bytes,json=bodyBytes,proto3" json:"body_bytes,omitempty"`
 	ProducerId uint64 `protobuf:"varint,9,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	Seq        uint64 `protobuf:"varint,10,opt,name=seq,proto3" json:"seq,omitempty"`
 	Partition  uint32 `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`
 	Priority   uint32 `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`
-	// No group's filter matches the message. ACT_RECOVER gives it to a group.
+	// True if no group's filter matches the message. ACT_RECOVER gives such a message to a group.
 	Unmatched     bool `protobuf:"varint,13,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10101,7 +10144,7 @@ func (x *BrowsedMessage) GetUnmatched() bool {
 type BrowseResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*BrowsedMessage      `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// Continue from here; 0: the end.
+	// The address at which the next page begins. 0 means that this page is the last.
 	NextAddress uint64 `protobuf:"varint,2,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
 	// The partition of next_address, if the request named none.
 	NextPartition uint32 `protobuf:"varint,3,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
@@ -10293,13 +10336,13 @@ func (x *LookupPublishRequest) GetSeq() uint64 {
 
 type LookupPublishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stored, not-stored (it can still be published), forgotten (the seq is too old to know), or unknown-producer (it
-	// never published, or was forgotten).
+	// One of: stored, not-stored (the seq can still be published), forgotten (the seq is too old for its outcome to be
+	// known), or unknown-producer (the producer has never published, or has been forgotten).
 	Outcome string `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Address uint64 `protobuf:"varint,2,opt,name=address,proto3" json:"address,omitempty"`
 	// The message can still be read.
 	Exists bool `protobuf:"varint,3,opt,name=exists,proto3" json:"exists,omitempty"`
-	// The producer's record: its epoch, lowest seq that is remembered, and greatest seq.
+	// The producer's epoch, its lowest seq that is still remembered, and its highest seq.
 	ProducerEpoch uint64 `protobuf:"varint,4,opt,name=producer_epoch,json=producerEpoch,proto3" json:"producer_epoch,omitempty"`
 	Low           uint64 `protobuf:"varint,5,opt,name=low,proto3" json:"low,omitempty"`
 	LastSeq       uint64 `protobuf:"varint,6,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`

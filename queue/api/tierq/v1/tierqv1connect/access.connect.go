@@ -64,7 +64,7 @@ type AccessServiceClient interface {
 	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
 	// CreateToken creates a token. The fleet keeps only its hash.
 	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
-	// RevokeToken ends a token: a host that has heard of the revocation refuses new calls, and within about a second
+	// RevokeToken revokes a token. A host that has learned of the revocation refuses new calls, and within about a second
 	// ends the token's streams and waiting receives with AUTH_FAILED.
 	RevokeToken(context.Context, *connect.Request[v1.RevokeTokenRequest]) (*connect.Response[v1.RevokeTokenResponse], error)
 }
@@ -171,7 +171,7 @@ type AccessServiceHandler interface {
 	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
 	// CreateToken creates a token. The fleet keeps only its hash.
 	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
-	// RevokeToken ends a token: a host that has heard of the revocation refuses new calls, and within about a second
+	// RevokeToken revokes a token. A host that has learned of the revocation refuses new calls, and within about a second
 	// ends the token's streams and waiting receives with AUTH_FAILED.
 	RevokeToken(context.Context, *connect.Request[v1.RevokeTokenRequest]) (*connect.Response[v1.RevokeTokenResponse], error)
 }

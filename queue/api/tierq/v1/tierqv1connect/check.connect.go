@@ -58,11 +58,14 @@ type CheckServiceClient interface {
 	AwaitCheck(context.Context, *connect.Request[v1.AwaitCheckRequest]) (*connect.Response[v1.AwaitCheckResponse], error)
 	// CheckStatus returns the last round and the standing of each full replica. The call reads no messages.
 	CheckStatus(context.Context, *connect.Request[v1.CheckStatusRequest]) (*connect.Response[v1.CheckStatusResponse], error)
-	// ShardDiff returns the keys of the newest round that found a difference, even if the difference was healed since.
+	// ShardDiff returns the differing keys from the newest round that found a difference, even if the difference has
+	// since been repaired.
 	ShardDiff(context.Context, *connect.Request[v1.ShardDiffRequest]) (*connect.Response[v1.ShardDiffResponse], error)
-	// ReleaseReplica ends a quarantine without a repair, or waives a proof, so the replica may serve wrong data.
+	// ReleaseReplica ends a replica's quarantine without a repair, or waives the proof of its state. The replica may then
+	// serve wrong data.
 	ReleaseReplica(context.Context, *connect.Request[v1.ReleaseReplicaRequest]) (*connect.Response[v1.ReleaseReplicaResponse], error)
-	// ListCatchUps returns the replicas that fetch a state from the other replicas, or wait for its proof.
+	// ListCatchUps returns the replicas that are fetching their state from the other replicas, or are waiting for the
+	// proof of that state.
 	ListCatchUps(context.Context, *connect.Request[v1.ListCatchUpsRequest]) (*connect.Response[v1.ListCatchUpsResponse], error)
 }
 
@@ -164,11 +167,14 @@ type CheckServiceHandler interface {
 	AwaitCheck(context.Context, *connect.Request[v1.AwaitCheckRequest]) (*connect.Response[v1.AwaitCheckResponse], error)
 	// CheckStatus returns the last round and the standing of each full replica. The call reads no messages.
 	CheckStatus(context.Context, *connect.Request[v1.CheckStatusRequest]) (*connect.Response[v1.CheckStatusResponse], error)
-	// ShardDiff returns the keys of the newest round that found a difference, even if the difference was healed since.
+	// ShardDiff returns the differing keys from the newest round that found a difference, even if the difference has
+	// since been repaired.
 	ShardDiff(context.Context, *connect.Request[v1.ShardDiffRequest]) (*connect.Response[v1.ShardDiffResponse], error)
-	// ReleaseReplica ends a quarantine without a repair, or waives a proof, so the replica may serve wrong data.
+	// ReleaseReplica ends a replica's quarantine without a repair, or waives the proof of its state. The replica may then
+	// serve wrong data.
 	ReleaseReplica(context.Context, *connect.Request[v1.ReleaseReplicaRequest]) (*connect.Response[v1.ReleaseReplicaResponse], error)
-	// ListCatchUps returns the replicas that fetch a state from the other replicas, or wait for its proof.
+	// ListCatchUps returns the replicas that are fetching their state from the other replicas, or are waiting for the
+	// proof of that state.
 	ListCatchUps(context.Context, *connect.Request[v1.ListCatchUpsRequest]) (*connect.Response[v1.ListCatchUpsResponse], error)
 }
 

@@ -60,9 +60,10 @@ const (
 type FleetServiceClient interface {
 	// ListHosts returns each host's state and load, and the replicas that are being replaced or wait for a replacement.
 	ListHosts(context.Context, *connect.Request[v1.ListHostsRequest]) (*connect.Response[v1.ListHostsResponse], error)
-	// CreateJoinToken creates a token with which one host joins, once. The fleet keeps only its hash.
+	// CreateJoinToken creates a single-use token with which one host joins the fleet. The fleet keeps only the token's
+	// hash.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
-	// DrainHost begins to move every replica, leader and home away from a host, or ends that.
+	// DrainHost starts moving every replica, leader and home away from a host, or cancels the drain.
 	DrainHost(context.Context, *connect.Request[v1.DrainHostRequest]) (*connect.Response[v1.DrainHostResponse], error)
 	// RemoveHost removes a host that has no replicas any more. Its id is never used again.
 	RemoveHost(context.Context, *connect.Request[v1.RemoveHostRequest]) (*connect.Response[v1.RemoveHostResponse], error)
@@ -79,7 +80,7 @@ type FleetServiceClient interface {
 	// it differs from the others.
 	AcceptClock(context.Context, *connect.Request[v1.AcceptClockRequest]) (*connect.Response[v1.AcceptClockResponse], error)
 	// ListEvents returns a full host's recent events, such as elections, changes of quorum state, moves and a full disk.
-	// A host keeps the newest 2,000 in memory, and its log has them all.
+	// A host keeps the newest 2,000 events in memory, and writes all events to its log.
 	ListEvents(context.Context, *connect.Request[v1.ListEventsRequest]) (*connect.Response[v1.ListEventsResponse], error)
 }
 
@@ -213,9 +214,10 @@ func (c *fleetServiceClient) ListEvents(ctx context.Context, req *connect.Reques
 type FleetServiceHandler interface {
 	// ListHosts returns each host's state and load, and the replicas that are being replaced or wait for a replacement.
 	ListHosts(context.Context, *connect.Request[v1.ListHostsRequest]) (*connect.Response[v1.ListHostsResponse], error)
-	// CreateJoinToken creates a token with which one host joins, once. The fleet keeps only its hash.
+	// CreateJoinToken creates a single-use token with which one host joins the fleet. The fleet keeps only the token's
+	// hash.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
-	// DrainHost begins to move every replica, leader and home away from a host, or ends that.
+	// DrainHost starts moving every replica, leader and home away from a host, or cancels the drain.
 	DrainHost(context.Context, *connect.Request[v1.DrainHostRequest]) (*connect.Response[v1.DrainHostResponse], error)
 	// RemoveHost removes a host that has no replicas any more. Its id is never used again.
 	RemoveHost(context.Context, *connect.Request[v1.RemoveHostRequest]) (*connect.Response[v1.RemoveHostResponse], error)
@@ -232,7 +234,7 @@ type FleetServiceHandler interface {
 	// it differs from the others.
 	AcceptClock(context.Context, *connect.Request[v1.AcceptClockRequest]) (*connect.Response[v1.AcceptClockResponse], error)
 	// ListEvents returns a full host's recent events, such as elections, changes of quorum state, moves and a full disk.
-	// A host keeps the newest 2,000 in memory, and its log has them all.
+	// A host keeps the newest 2,000 events in memory, and writes all events to its log.
 	ListEvents(context.Context, *connect.Request[v1.ListEventsRequest]) (*connect.Response[v1.ListEventsResponse], error)
 }
 

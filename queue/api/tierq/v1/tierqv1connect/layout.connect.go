@@ -46,8 +46,8 @@ const (
 
 // LayoutServiceClient is a client for the tierq.v1.LayoutService service.
 type LayoutServiceClient interface {
-	// ChangeLayout gives a queue another layout while the queue is used, and reports how much is left. It is refused with
-	// NO_PLACEMENT unless each voter of the layout can have a failure domain of its own.
+	// ChangeLayout changes a queue's layout while the queue is in use, and reports how much work is left. The call is
+	// refused with NO_PLACEMENT unless each voter of the layout can have a failure domain of its own.
 	ChangeLayout(context.Context, *connect.Request[v1.ChangeLayoutRequest]) (*connect.Response[v1.ChangeLayoutResponse], error)
 	// ChangeFleetLayout is ChangeLayout for all queues of all tenants, and for those that are created later without a
 	// layout of their own.
@@ -112,8 +112,8 @@ func (c *layoutServiceClient) PauseRepair(ctx context.Context, req *connect.Requ
 
 // LayoutServiceHandler is an implementation of the tierq.v1.LayoutService service.
 type LayoutServiceHandler interface {
-	// ChangeLayout gives a queue another layout while the queue is used, and reports how much is left. It is refused with
-	// NO_PLACEMENT unless each voter of the layout can have a failure domain of its own.
+	// ChangeLayout changes a queue's layout while the queue is in use, and reports how much work is left. The call is
+	// refused with NO_PLACEMENT unless each voter of the layout can have a failure domain of its own.
 	ChangeLayout(context.Context, *connect.Request[v1.ChangeLayoutRequest]) (*connect.Response[v1.ChangeLayoutResponse], error)
 	// ChangeFleetLayout is ChangeLayout for all queues of all tenants, and for those that are created later without a
 	// layout of their own.

@@ -43,8 +43,8 @@ const (
 
 // MessageServiceClient is a client for the tierq.v1.MessageService service.
 type MessageServiceClient interface {
-	// FindMessages returns the messages that match, in order of partition and address. A page may be empty and not the
-	// last. Nothing changes, and a cold partition stays cold.
+	// FindMessages returns the messages that match, in order of partition and address. An empty page is not necessarily
+	// the last page. The call changes nothing, and a cold partition stays cold.
 	FindMessages(context.Context, *connect.Request[v1.FindMessagesRequest]) (*connect.Response[v1.FindMessagesResponse], error)
 	// ActOnMessages retries, removes, dead-letters or recovers messages in one group. A call may be repeated.
 	ActOnMessages(context.Context, *connect.Request[v1.ActOnMessagesRequest]) (*connect.Response[v1.ActOnMessagesResponse], error)
@@ -94,8 +94,8 @@ func (c *messageServiceClient) ActOnMessages(ctx context.Context, req *connect.R
 
 // MessageServiceHandler is an implementation of the tierq.v1.MessageService service.
 type MessageServiceHandler interface {
-	// FindMessages returns the messages that match, in order of partition and address. A page may be empty and not the
-	// last. Nothing changes, and a cold partition stays cold.
+	// FindMessages returns the messages that match, in order of partition and address. An empty page is not necessarily
+	// the last page. The call changes nothing, and a cold partition stays cold.
 	FindMessages(context.Context, *connect.Request[v1.FindMessagesRequest]) (*connect.Response[v1.FindMessagesResponse], error)
 	// ActOnMessages retries, removes, dead-letters or recovers messages in one group. A call may be repeated.
 	ActOnMessages(context.Context, *connect.Request[v1.ActOnMessagesRequest]) (*connect.Response[v1.ActOnMessagesResponse], error)

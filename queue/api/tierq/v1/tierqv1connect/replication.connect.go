@@ -40,9 +40,9 @@ const (
 
 // ReplicationServiceClient is a client for the tierq.v1.ReplicationService service.
 type ReplicationServiceClient interface {
-	// Replicate gives every queue of one replica, of all tenants, the layout of the fleet's new queues. The fleet then
-	// adds the replicas without the caller. The call may be repeated, and reports how much is left. It is refused with
-	// NO_PLACEMENT until enough hosts have joined.
+	// Replicate applies the fleet's layout for new queues to every queue that has one replica, in all tenants. The fleet
+	// then adds the replicas in the background. The call may be repeated, and reports how much work is left. The call is
+	// refused with NO_PLACEMENT until enough hosts have joined.
 	Replicate(context.Context, *connect.Request[v1.ReplicateRequest]) (*connect.Response[v1.ReplicateResponse], error)
 }
 
@@ -78,9 +78,9 @@ func (c *replicationServiceClient) Replicate(ctx context.Context, req *connect.R
 
 // ReplicationServiceHandler is an implementation of the tierq.v1.ReplicationService service.
 type ReplicationServiceHandler interface {
-	// Replicate gives every queue of one replica, of all tenants, the layout of the fleet's new queues. The fleet then
-	// adds the replicas without the caller. The call may be repeated, and reports how much is left. It is refused with
-	// NO_PLACEMENT until enough hosts have joined.
+	// Replicate applies the fleet's layout for new queues to every queue that has one replica, in all tenants. The fleet
+	// then adds the replicas in the background. The call may be repeated, and reports how much work is left. The call is
+	// refused with NO_PLACEMENT until enough hosts have joined.
 	Replicate(context.Context, *connect.Request[v1.ReplicateRequest]) (*connect.Response[v1.ReplicateResponse], error)
 }
 

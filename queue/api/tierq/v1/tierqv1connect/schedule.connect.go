@@ -55,8 +55,8 @@ const (
 
 // ScheduleServiceClient is a client for the tierq.v1.ScheduleService service.
 type ScheduleServiceClient interface {
-	// PutSchedule creates a schedule, or replaces it. A put that changes nothing writes nothing. A new schedule,
-	// expression, interval or zone counts from now.
+	// PutSchedule creates or replaces a schedule. A call that changes nothing writes nothing. If the schedule is new, or
+	// has a new expression, interval or zone, its runs are calculated from now.
 	PutSchedule(context.Context, *connect.Request[v1.PutScheduleRequest]) (*connect.Response[v1.PutScheduleResponse], error)
 	// ListSchedules returns a page of a queue's schedules, by name. A cold partition stays cold.
 	ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error)
@@ -64,7 +64,8 @@ type ScheduleServiceClient interface {
 	DeleteSchedule(context.Context, *connect.Request[v1.DeleteScheduleRequest]) (*connect.Response[v1.DeleteScheduleResponse], error)
 	// PauseSchedule stops a schedule. Runs that fall into the pause never fire.
 	PauseSchedule(context.Context, *connect.Request[v1.PauseScheduleRequest]) (*connect.Response[v1.PauseScheduleResponse], error)
-	// ResumeSchedule restarts a paused schedule from now. It also resets a schedule that is ahead.
+	// ResumeSchedule restarts a paused schedule from now. The call also resets a schedule that is ahead (see
+	// Schedule.ahead).
 	ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error)
 	// RunSchedule publishes the schedule's message once, now, also during a pause. The schedule itself does not change.
 	RunSchedule(context.Context, *connect.Request[v1.RunScheduleRequest]) (*connect.Response[v1.RunScheduleResponse], error)
@@ -162,8 +163,8 @@ func (c *scheduleServiceClient) RunSchedule(ctx context.Context, req *connect.Re
 
 // ScheduleServiceHandler is an implementation of the tierq.v1.ScheduleService service.
 type ScheduleServiceHandler interface {
-	// PutSchedule creates a schedule, or replaces it. A put that changes nothing writes nothing. A new schedule,
-	// expression, interval or zone counts from now.
+	// PutSchedule creates or replaces a schedule. A call that changes nothing writes nothing. If the schedule is new, or
+	// has a new expression, interval or zone, its runs are calculated from now.
 	PutSchedule(context.Context, *connect.Request[v1.PutScheduleRequest]) (*connect.Response[v1.PutScheduleResponse], error)
 	// ListSchedules returns a page of a queue's schedules, by name. A cold partition stays cold.
 	ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error)
@@ -171,7 +172,8 @@ type ScheduleServiceHandler interface {
 	DeleteSchedule(context.Context, *connect.Request[v1.DeleteScheduleRequest]) (*connect.Response[v1.DeleteScheduleResponse], error)
 	// PauseSchedule stops a schedule. Runs that fall into the pause never fire.
 	PauseSchedule(context.Context, *connect.Request[v1.PauseScheduleRequest]) (*connect.Response[v1.PauseScheduleResponse], error)
-	// ResumeSchedule restarts a paused schedule from now. It also resets a schedule that is ahead.
+	// ResumeSchedule restarts a paused schedule from now. The call also resets a schedule that is ahead (see
+	// Schedule.ahead).
 	ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error)
 	// RunSchedule publishes the schedule's message once, now, also during a pause. The schedule itself does not change.
 	RunSchedule(context.Context, *connect.Request[v1.RunScheduleRequest]) (*connect.Response[v1.RunScheduleResponse], error)

@@ -61,10 +61,10 @@ const (
 
 // SnapshotServiceClient is a client for the tierq.v1.SnapshotService service.
 type SnapshotServiceClient interface {
-	// SnapshotQueue returns what a backup needs of a queue beside its state.
+	// SnapshotQueue returns the information about a queue that a backup needs in addition to the queue's state.
 	SnapshotQueue(context.Context, *connect.Request[v1.SnapshotQueueRequest]) (*connect.Response[v1.SnapshotQueueResponse], error)
-	// SaveShard streams a partition's whole state at one index, which is not below any write that was answered before the call. It
-	// is answered by a host with a full replica.
+	// SaveShard streams a partition's whole state at one index. That state includes every write that was answered before
+	// the call. A host with a full replica answers.
 	SaveShard(context.Context, *connect.Request[v1.SaveShardRequest]) (*connect.ServerStreamForClient[v1.SaveShardResponse], error)
 	// BeginRestore creates the hidden queue that a restore fills.
 	BeginRestore(context.Context, *connect.Request[v1.BeginRestoreRequest]) (*connect.Response[v1.BeginRestoreResponse], error)
@@ -74,7 +74,8 @@ type SnapshotServiceClient interface {
 	ImportChunk(context.Context, *connect.Request[v1.ImportChunkRequest]) (*connect.Response[v1.ImportChunkResponse], error)
 	// RecoverPartition activates a partition whose chunks are complete.
 	RecoverPartition(context.Context, *connect.Request[v1.RecoverPartitionRequest]) (*connect.Response[v1.RecoverPartitionResponse], error)
-	// FinishRestore gives the restored queue its name, in place of the queue replace_queue_id if that is set.
+	// FinishRestore gives the restored queue its name. If replace_queue_id is set, the restored queue replaces the queue
+	// with that id.
 	FinishRestore(context.Context, *connect.Request[v1.FinishRestoreRequest]) (*connect.Response[v1.FinishRestoreResponse], error)
 	// AbortRestore removes the data of an unfinished restore.
 	AbortRestore(context.Context, *connect.Request[v1.AbortRestoreRequest]) (*connect.Response[v1.AbortRestoreResponse], error)
@@ -196,10 +197,10 @@ func (c *snapshotServiceClient) AbortRestore(ctx context.Context, req *connect.R
 
 // SnapshotServiceHandler is an implementation of the tierq.v1.SnapshotService service.
 type SnapshotServiceHandler interface {
-	// SnapshotQueue returns what a backup needs of a queue beside its state.
+	// SnapshotQueue returns the information about a queue that a backup needs in addition to the queue's state.
 	SnapshotQueue(context.Context, *connect.Request[v1.SnapshotQueueRequest]) (*connect.Response[v1.SnapshotQueueResponse], error)
-	// SaveShard streams a partition's whole state at one index, which is not below any write that was answered before the call. It
-	// is answered by a host with a full replica.
+	// SaveShard streams a partition's whole state at one index. That state includes every write that was answered before
+	// the call. A host with a full replica answers.
 	SaveShard(context.Context, *connect.Request[v1.SaveShardRequest], *connect.ServerStream[v1.SaveShardResponse]) error
 	// BeginRestore creates the hidden queue that a restore fills.
 	BeginRestore(context.Context, *connect.Request[v1.BeginRestoreRequest]) (*connect.Response[v1.BeginRestoreResponse], error)
@@ -209,7 +210,8 @@ type SnapshotServiceHandler interface {
 	ImportChunk(context.Context, *connect.Request[v1.ImportChunkRequest]) (*connect.Response[v1.ImportChunkResponse], error)
 	// RecoverPartition activates a partition whose chunks are complete.
 	RecoverPartition(context.Context, *connect.Request[v1.RecoverPartitionRequest]) (*connect.Response[v1.RecoverPartitionResponse], error)
-	// FinishRestore gives the restored queue its name, in place of the queue replace_queue_id if that is set.
+	// FinishRestore gives the restored queue its name. If replace_queue_id is set, the restored queue replaces the queue
+	// with that id.
 	FinishRestore(context.Context, *connect.Request[v1.FinishRestoreRequest]) (*connect.Response[v1.FinishRestoreResponse], error)
 	// AbortRestore removes the data of an unfinished restore.
 	AbortRestore(context.Context, *connect.Request[v1.AbortRestoreRequest]) (*connect.Response[v1.AbortRestoreResponse], error)

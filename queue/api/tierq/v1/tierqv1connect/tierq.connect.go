@@ -5,7 +5,7 @@
 // The public API of TierQ. It is served as gRPC and as Connect (plain JSON over HTTP POST) on one port.
 //
 // Every refusal carries an ErrorDetail with a code of the registry (docs/reference/errors.md), the effect of the call,
-// and where to go. Durations are milliseconds, and points in time are milliseconds since 1970 (unix_ms).
+// and the host to call instead. Durations are milliseconds, and points in time are milliseconds since 1970 (unix_ms).
 //
 // An answer or push that carries messages stays below 4 MiB as encoded, unless its only message is larger. A page can
 // therefore be shorter than its limit: follow its cursor to the end.
@@ -163,7 +163,7 @@ type QueueServiceClient interface {
 	// CreateQueue creates a queue. If the queue exists, the call compares the options that are not 0 in the request, and
 	// is refused if one differs. An existing queue may be paused, and may have more partitions unless it has key order.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
-	// ListQueues lists the tenant's queues whose names begin with a prefix, by name. It wakes no partition.
+	// ListQueues lists the tenant's queues whose names begin with a prefix, sorted by name. The call wakes no partition.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
 	// DescribeQueue returns a queue's options, partitions, counters and groups.
 	DescribeQueue(context.Context, *connect.Request[v1.DescribeQueueRequest]) (*connect.Response[v1.DescribeQueueResponse], error)
@@ -172,8 +172,9 @@ type QueueServiceClient interface {
 	// LocateQueue returns a queue's partitions and their leaders, as the answering host knows them. Clients use it to
 	// choose partitions and to connect to the leaders.
 	LocateQueue(context.Context, *connect.Request[v1.LocateQueueRequest]) (*connect.Response[v1.LocateQueueResponse], error)
-	// Publish stores a batch. OK means fsynced on a quorum (G1). With a producer id the call is idempotent: every
-	// sequence number (seq) is stored once (G2). For a queue with several partitions, see PublishRequest.partition.
+	// Publish stores a batch. OK means that the batch is fsynced on a quorum (G1). With a producer id the call is
+	// idempotent: every sequence number (seq) is stored once (G2). For a queue with several partitions, see
+	// PublishRequest.partition.
 	Publish(context.Context, *connect.Request[v1.PublishRequest]) (*connect.Response[v1.PublishResponse], error)
 }
 
@@ -272,7 +273,7 @@ type QueueServiceHandler interface {
 	// CreateQueue creates a queue. If the queue exists, the call compares the options that are not 0 in the request, and
 	// is refused if one differs. An existing queue may be paused, and may have more partitions unless it has key order.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
-	// ListQueues lists the tenant's queues whose names begin with a prefix, by name. It wakes no partition.
+	// ListQueues lists the tenant's queues whose names begin with a prefix, sorted by name. The call wakes no partition.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
 	// DescribeQueue returns a queue's options, partitions, counters and groups.
 	DescribeQueue(context.Context, *connect.Request[v1.DescribeQueueRequest]) (*connect.Response[v1.DescribeQueueResponse], error)
@@ -281,8 +282,9 @@ type QueueServiceHandler interface {
 	// LocateQueue returns a queue's partitions and their leaders, as the answering host knows them. Clients use it to
 	// choose partitions and to connect to the leaders.
 	LocateQueue(context.Context, *connect.Request[v1.LocateQueueRequest]) (*connect.Response[v1.LocateQueueResponse], error)
-	// Publish stores a batch. OK means fsynced on a quorum (G1). With a producer id the call is idempotent: every
-	// sequence number (seq) is stored once (G2). For a queue with several partitions, see PublishRequest.partition.
+	// Publish stores a batch. OK means that the batch is fsynced on a quorum (G1). With a producer id the call is
+	// idempotent: every sequence number (seq) is stored once (G2). For a queue with several partitions, see
+	// PublishRequest.partition.
 	Publish(context.Context, *connect.Request[v1.PublishRequest]) (*connect.Response[v1.PublishResponse], error)
 }
 
@@ -392,7 +394,7 @@ type GroupServiceClient interface {
 	MoveGroup(context.Context, *connect.Request[v1.MoveGroupRequest]) (*connect.Response[v1.MoveGroupResponse], error)
 	// Receive leases messages to the caller, and waits up to wait_ms if no message is ready.
 	Receive(context.Context, *connect.Request[v1.ReceiveRequest]) (*connect.Response[v1.ReceiveResponse], error)
-	// Ack finishes messages. OK means applied: an acked message is never delivered again (G5).
+	// Ack finishes messages. OK means that the ack has been applied, and an acked message is never delivered again (G5).
 	Ack(context.Context, *connect.Request[v1.AckRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Nack returns messages to the group and counts a failed attempt. delay_ms overrides the group's backoff, up to the
 	// queue's max_delay_ms or 12 h, whichever is longer.
@@ -402,8 +404,8 @@ type GroupServiceClient interface {
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Reject moves messages to the dead letters at once.
 	Reject(context.Context, *connect.Request[v1.RejectRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Extend lengthens leases (in SQS, the visibility timeout): each ends lease_ms from now. An end more than 12 h after
-	// the delivery is refused. After an OK the new end also survives a change of home.
+	// Extend lengthens leases (in SQS, the visibility timeout), so that each lease ends lease_ms from now. A deadline
+	// more than 12 h after the delivery is refused. After an OK, the new deadline also survives a change of home.
 	Extend(context.Context, *connect.Request[v1.ExtendRequest]) (*connect.Response[v1.SettleResponse], error)
 	// ClaimIdle takes over messages from idle consumers. Each message counts an attempt, its old receipt is refused from
 	// then on, and the caller gets a new receipt. A message with no attempt left becomes a dead letter. Any full host
@@ -631,7 +633,7 @@ type GroupServiceHandler interface {
 	MoveGroup(context.Context, *connect.Request[v1.MoveGroupRequest]) (*connect.Response[v1.MoveGroupResponse], error)
 	// Receive leases messages to the caller, and waits up to wait_ms if no message is ready.
 	Receive(context.Context, *connect.Request[v1.ReceiveRequest]) (*connect.Response[v1.ReceiveResponse], error)
-	// Ack finishes messages. OK means applied: an acked message is never delivered again (G5).
+	// Ack finishes messages. OK means that the ack has been applied, and an acked message is never delivered again (G5).
 	Ack(context.Context, *connect.Request[v1.AckRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Nack returns messages to the group and counts a failed attempt. delay_ms overrides the group's backoff, up to the
 	// queue's max_delay_ms or 12 h, whichever is longer.
@@ -641,8 +643,8 @@ type GroupServiceHandler interface {
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Reject moves messages to the dead letters at once.
 	Reject(context.Context, *connect.Request[v1.RejectRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Extend lengthens leases (in SQS, the visibility timeout): each ends lease_ms from now. An end more than 12 h after
-	// the delivery is refused. After an OK the new end also survives a change of home.
+	// Extend lengthens leases (in SQS, the visibility timeout), so that each lease ends lease_ms from now. A deadline
+	// more than 12 h after the delivery is refused. After an OK, the new deadline also survives a change of home.
 	Extend(context.Context, *connect.Request[v1.ExtendRequest]) (*connect.Response[v1.SettleResponse], error)
 	// ClaimIdle takes over messages from idle consumers. Each message counts an attempt, its old receipt is refused from
 	// then on, and the caller gets a new receipt. A message with no attempt left becomes a dead letter. Any full host
@@ -856,10 +858,11 @@ func (UnimplementedGroupServiceHandler) PurgeDeadLetters(context.Context, *conne
 
 // StreamServiceClient is a client for the tierq.v1.StreamService service.
 type StreamServiceClient interface {
-	// PublishStream answers every request in order; up to 64 are in flight. A refusal answers its request and ends
-	// nothing; after an unknown outcome the client repeats with the same seqs. With the header
-	// `Tierq-Answers: numbered`, up to 1,024 are in flight and each answer leaves when it is ready, so one stream can
-	// serve many partitions. Requests that name the same queue and partition are still stored in their order.
+	// PublishStream answers every request in order, and up to 64 requests can be in flight. A refusal applies only to its
+	// own request and does not end the stream. After an unknown outcome, the client repeats the request with the same
+	// seqs. With the header `Tierq-Answers: numbered`, up to 1,024 requests can be in flight and each answer is sent as
+	// soon as it is ready, so one stream can serve many partitions. Requests that name the same queue and partition are
+	// still stored in order.
 	PublishStream(context.Context) *connect.BidiStreamForClient[v1.PublishRequest, v1.PublishStreamResponse]
 	// Consume pushes messages while the consumer's window has room, and receives its settles. The first request must be
 	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
@@ -913,10 +916,11 @@ func (c *streamServiceClient) Consume(ctx context.Context) *connect.BidiStreamFo
 
 // StreamServiceHandler is an implementation of the tierq.v1.StreamService service.
 type StreamServiceHandler interface {
-	// PublishStream answers every request in order; up to 64 are in flight. A refusal answers its request and ends
-	// nothing; after an unknown outcome the client repeats with the same seqs. With the header
-	// `Tierq-Answers: numbered`, up to 1,024 are in flight and each answer leaves when it is ready, so one stream can
-	// serve many partitions. Requests that name the same queue and partition are still stored in their order.
+	// PublishStream answers every request in order, and up to 64 requests can be in flight. A refusal applies only to its
+	// own request and does not end the stream. After an unknown outcome, the client repeats the request with the same
+	// seqs. With the header `Tierq-Answers: numbered`, up to 1,024 requests can be in flight and each answer is sent as
+	// soon as it is ready, so one stream can serve many partitions. Requests that name the same queue and partition are
+	// still stored in order.
 	PublishStream(context.Context, *connect.BidiStream[v1.PublishRequest, v1.PublishStreamResponse]) error
 	// Consume pushes messages while the consumer's window has room, and receives its settles. The first request must be
 	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
@@ -974,7 +978,8 @@ type StatusServiceClient interface {
 	FleetStatus(context.Context, *connect.Request[v1.FleetStatusRequest]) (*connect.Response[v1.FleetStatusResponse], error)
 	// ShardDigest asks every full replica of a partition for the digest of its state.
 	ShardDigest(context.Context, *connect.Request[v1.ShardDigestRequest]) (*connect.Response[v1.ShardDigestResponse], error)
-	// BenchPropose runs a bare batched propose loop on a scratch queue's shard at its leader, for `tierq bench`.
+	// BenchPropose runs a bare loop of batched Raft proposals at the leader of a scratch queue's shard. `tierq bench`
+	// uses this call.
 	BenchPropose(context.Context, *connect.Request[v1.BenchProposeRequest]) (*connect.Response[v1.BenchProposeResponse], error)
 }
 
@@ -1038,7 +1043,8 @@ type StatusServiceHandler interface {
 	FleetStatus(context.Context, *connect.Request[v1.FleetStatusRequest]) (*connect.Response[v1.FleetStatusResponse], error)
 	// ShardDigest asks every full replica of a partition for the digest of its state.
 	ShardDigest(context.Context, *connect.Request[v1.ShardDigestRequest]) (*connect.Response[v1.ShardDigestResponse], error)
-	// BenchPropose runs a bare batched propose loop on a scratch queue's shard at its leader, for `tierq bench`.
+	// BenchPropose runs a bare loop of batched Raft proposals at the leader of a scratch queue's shard. `tierq bench`
+	// uses this call.
 	BenchPropose(context.Context, *connect.Request[v1.BenchProposeRequest]) (*connect.Response[v1.BenchProposeResponse], error)
 }
 
@@ -1098,12 +1104,13 @@ func (UnimplementedStatusServiceHandler) BenchPropose(context.Context, *connect.
 
 // AdminServiceClient is a client for the tierq.v1.AdminService service.
 type AdminServiceClient interface {
-	// PurgeQueue finishes every message up to an address for every group, leased, delayed and dead ones too.
+	// PurgeQueue finishes every message up to an address for every group, including leased messages, delayed messages and
+	// dead letters.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
 	// ConfigureQueue replaces a queue's options, or its labels. The ordering cannot change.
 	ConfigureQueue(context.Context, *connect.Request[v1.ConfigureQueueRequest]) (*connect.Response[v1.ConfigureQueueResponse], error)
-	// GrowQueue starts adding partitions to a queue without key order, or cancels that. The work continues in the
-	// background, and DescribeQueue shows when it is done. The call may be repeated.
+	// GrowQueue starts adding partitions to a queue without key order, or cancels the addition. The work continues in the
+	// background, and DescribeQueue shows when the work is done. The call may be repeated.
 	GrowQueue(context.Context, *connect.Request[v1.GrowQueueRequest]) (*connect.Response[v1.GrowQueueResponse], error)
 	// ListGrowths shows the progress of queues that are getting more partitions, and what each waits for. Any full host
 	// answers by asking the catalog's leader, which does the work.
@@ -1112,8 +1119,8 @@ type AdminServiceClient interface {
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
-	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and its filter
-	// if config.filter is.
+	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and keeps its
+	// filter if config.filter is absent.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
 	// PauseGroup stops the deliveries of one group. Acks and leases continue.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)
@@ -1121,7 +1128,8 @@ type AdminServiceClient interface {
 	ResumeGroup(context.Context, *connect.Request[v1.ResumeGroupRequest]) (*connect.Response[v1.ResumeGroupResponse], error)
 	// ListConsumers lists the consumers and their leased messages. The group's home answers.
 	ListConsumers(context.Context, *connect.Request[v1.ListConsumersRequest]) (*connect.Response[v1.ListConsumersResponse], error)
-	// ExplainGroup reports why a message, or the head of a key, or the whole group, is not delivered. The home answers.
+	// ExplainGroup reports why a message, the first message of a key, or a whole group is not being delivered. The
+	// group's home answers.
 	ExplainGroup(context.Context, *connect.Request[v1.ExplainGroupRequest]) (*connect.Response[v1.ExplainGroupResponse], error)
 	// ListDelayed lists delayed messages in the order in which they become due.
 	ListDelayed(context.Context, *connect.Request[v1.ListDelayedRequest]) (*connect.Response[v1.ListDelayedResponse], error)
@@ -1347,12 +1355,13 @@ func (c *adminServiceClient) LookupPublish(ctx context.Context, req *connect.Req
 
 // AdminServiceHandler is an implementation of the tierq.v1.AdminService service.
 type AdminServiceHandler interface {
-	// PurgeQueue finishes every message up to an address for every group, leased, delayed and dead ones too.
+	// PurgeQueue finishes every message up to an address for every group, including leased messages, delayed messages and
+	// dead letters.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
 	// ConfigureQueue replaces a queue's options, or its labels. The ordering cannot change.
 	ConfigureQueue(context.Context, *connect.Request[v1.ConfigureQueueRequest]) (*connect.Response[v1.ConfigureQueueResponse], error)
-	// GrowQueue starts adding partitions to a queue without key order, or cancels that. The work continues in the
-	// background, and DescribeQueue shows when it is done. The call may be repeated.
+	// GrowQueue starts adding partitions to a queue without key order, or cancels the addition. The work continues in the
+	// background, and DescribeQueue shows when the work is done. The call may be repeated.
 	GrowQueue(context.Context, *connect.Request[v1.GrowQueueRequest]) (*connect.Response[v1.GrowQueueResponse], error)
 	// ListGrowths shows the progress of queues that are getting more partitions, and what each waits for. Any full host
 	// answers by asking the catalog's leader, which does the work.
@@ -1361,8 +1370,8 @@ type AdminServiceHandler interface {
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
-	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and its filter
-	// if config.filter is.
+	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and keeps its
+	// filter if config.filter is absent.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
 	// PauseGroup stops the deliveries of one group. Acks and leases continue.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)
@@ -1370,7 +1379,8 @@ type AdminServiceHandler interface {
 	ResumeGroup(context.Context, *connect.Request[v1.ResumeGroupRequest]) (*connect.Response[v1.ResumeGroupResponse], error)
 	// ListConsumers lists the consumers and their leased messages. The group's home answers.
 	ListConsumers(context.Context, *connect.Request[v1.ListConsumersRequest]) (*connect.Response[v1.ListConsumersResponse], error)
-	// ExplainGroup reports why a message, or the head of a key, or the whole group, is not delivered. The home answers.
+	// ExplainGroup reports why a message, the first message of a key, or a whole group is not being delivered. The
+	// group's home answers.
 	ExplainGroup(context.Context, *connect.Request[v1.ExplainGroupRequest]) (*connect.Response[v1.ExplainGroupResponse], error)
 	// ListDelayed lists delayed messages in the order in which they become due.
 	ListDelayed(context.Context, *connect.Request[v1.ListDelayedRequest]) (*connect.Response[v1.ListDelayedResponse], error)
