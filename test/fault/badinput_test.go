@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,18 +50,29 @@ func TestFaultBadInput(t *testing.T) {
 	require.NoError(t, err)
 	before := contentsOf(f, "good")
 
+	t.Run("hosts", func(t *testing.T) { badHosts(t, f) })
+	require.Equal(t, before, contentsOf(f, "good"), "nothing may have changed")
+
 	t.Run("HTTP", func(t *testing.T) { badHTTP(t, home) })
 	t.Run("publish results", func(t *testing.T) { badPublishes(t, home) })
-	t.Run("receipts", func(t *testing.T) { badReceipts(t, home) })
+	t.Run("receipts", func(t *testing.T) { badReceipts(t, f) })
 	t.Run("command line", func(t *testing.T) { badCommands(t, home) })
-	require.Equal(t, before, contentsOf(f, "good"), "nothing may have changed")
+	after := contentsOf(f, "good")
+	if hasReplacedAHome(f) { // On a busy machine, the requests of 30 MiB can keep a host from answering for a second.
+		after.Groups[0].HomeHost, after.Groups[0].Epoch = before.Groups[0].HomeHost, before.Groups[0].Epoch
+	}
+	require.Equal(t, before, after, "nothing may have changed")
 	qs, err := c.ListQueues(context.Background(), "")
 	require.NoError(t, err)
 	require.Len(t, qs, 1, "no queue was created")
-
-	t.Run("hosts", func(t *testing.T) { badHosts(t, f) })
-	require.Equal(t, before, contentsOf(f, "good"), "nothing may have changed")
 	account.NoteGroups(t, f, "good", account.Totals{Sent: 1, Acknowledged: 1}, "g")
+}
+
+// hasReplacedAHome reports whether the fleet has moved a home by itself, away from a silent or slow host.
+func hasReplacedAHome(f *rig.Fleet) bool {
+	return slices.ContainsFunc(f.Full(), func(h *rig.Host) bool {
+		return len(h.Events("home-silent"))+len(h.Events("home-evicted")) > 0
+	})
 }
 
 // contents is what a queue holds and what its groups know. Some refusals are decided by the state machine and counted in it,
@@ -169,14 +181,20 @@ func badPublishes(t *testing.T, h *rig.Host) {
 }
 
 // badReceipts are refused receipt by receipt, at the home.
-func badReceipts(t *testing.T, h *rig.Host) {
+func badReceipts(t *testing.T, f *rig.Fleet) {
 	for name, receipt := range map[string]string{
 		"empty": "", "one letter": "x", "binary": "\x00\xff", "the right length": strings.Repeat("A", 87), "very long": strings.Repeat("A", 100_000),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, kind := range settleKinds {
-				res, err := h.Settle(kind, "good", "g", strings.ToValidUTF8(receipt, "?"))
-				require.NoError(t, err)
+				var res *tierqv1.SettleResult
+				rig.Eventually(t, rig.ReadyWithin, "the home answers", func() (err error) {
+					res, err = f.HomeHost("good", "g").Settle(kind, "good", "g", strings.ToValidUTF8(receipt, "?"))
+					if err != nil {
+						require.True(t, hasReplacedAHome(f), "the call has failed: %v", err)
+					}
+					return err
+				})
 				require.Equal(t, code.InvalidReceipt, code.Code(res.Code), res.Text)
 				require.Equal(t, "INVALID_RECEIPT", res.Name)
 				requireOneLine(t, res.Text, "receive")

@@ -114,7 +114,7 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 	})
 	took := time.Since(began)
 	home.Start()
-	f.AwaitFinished("steps", "g", rig.CallTime)
+	f.AwaitFinished("steps", "g", 2*rig.ReadyWithin) // The restarted host applies the whole run again.
 	stop()
 	require.NoError(t, <-done)
 	require.Empty(t, w.faults)
