@@ -188,7 +188,7 @@ func (r *recording) recordDeadLetters() {
 	}
 	r.scrape()
 	panels := panelQueries(r.T)
-	r.expect(panels["Unfinished by group"][0], 10)
+	r.expect(panels["Backlog by group"][0], 10)
 	r.expect(panels["Dead letters by group"][0], 3)
 	r.expectAlert("TierQDeadLetters", true)
 	r.hold(15, nil)
