@@ -21,10 +21,10 @@ func TestParseRunbook(t *testing.T) {
 	require.Equal(t, "every row: A 1, B two words", b.Commands[0].Want.Text)
 	require.Equal(t, Expectation{}, b.Commands[1].Want)
 	for bad, want := range map[string]string{
-		strings.Replace(page, "rb-9", "rb-8", 1):                                 "anchor",
-		strings.Replace(page, "```sh over", "```sh", 1):                          "name",
-		strings.Replace(page, "```sh over", "```", 1):                            "sh NAME",
-		strings.Replace(page, "every row", "each row", 1):                        "each row",
+		strings.Replace(page, "rb-9", "rb-8", 1):                                  "anchor",
+		strings.Replace(page, "```sh over", "```sh", 1):                           "name",
+		strings.Replace(page, "```sh over", "```", 1):                             "sh NAME",
+		strings.Replace(page, "every row", "each row", 1):                         "each row",
 		strings.Replace(page, "**Alert.** `TierQX`.\n\n**Verify.** It\n", "x", 1): "stands in a part",
 	} {
 		_, err := Parse(bad)
