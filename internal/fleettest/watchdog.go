@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -62,8 +63,7 @@ func (w *watchdog) watch() {
 		}
 		var stuck []string
 		if w.seconds.Load() == before {
-			stacks := make([]byte, 16<<20)
-			stuck = clockStoppers(string(stacks[:runtime.Stack(stacks, true)]))
+			stuck = clockStoppers(allStacks())
 		}
 		if looks++; len(stuck) == 0 {
 			looks = 0
@@ -74,6 +74,18 @@ func (w *watchdog) watch() {
 				"held during a wait, and package network for a socket.\n\n%s", w.test, strings.Join(stuck, "\n\n")))
 		}
 	}
+}
+
+// stackBuffer is outside the heap, because some tests count the bytes that the process allocates.
+var stackBuffer struct {
+	mu   sync.Mutex
+	text [16 << 20]byte
+}
+
+func allStacks() string {
+	stackBuffer.mu.Lock()
+	defer stackBuffer.mu.Unlock()
+	return string(stackBuffer.text[:runtime.Stack(stackBuffer.text[:], true)])
 }
 
 var (
