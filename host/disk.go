@@ -102,12 +102,28 @@ func (d *disk) keepReserve(ctx context.Context) {
 }
 
 // explainFullDisk adds the remedy to the error of a start that found no room.
-func explainFullDisk(err error) error {
+func explainFullDisk(err error, dir string) error {
 	if !datadir.SaysDiskFull(err) {
 		return err
 	}
+	if u, _ := room.Stat(dir); u.LacksInodes() {
+		return fmt.Errorf("%w: %s", err, lackOfInodes(u))
+	}
 	return fmt.Errorf("%w: the disk is full and no reserve is left: free or add %d MiB, and delete nothing in the "+
 		"data directory", err, fullReserveBytes>>20)
+}
+
+func lackOfInodes(u room.Usage) string {
+	return fmt.Sprintf("the disk has only %d of %d inodes free: grow its file system, or delete files outside the "+
+		"data directory", u.FreeInodes, u.Inodes)
+}
+
+// checkInodes returns an error if a new replica must wait. The engine panics if it cannot make a replica's directory.
+func (d *disk) checkInodes() error {
+	if u, _ := d.usage(); u.LacksInodes() {
+		return errors.New(lackOfInodes(u))
+	}
+	return nil
 }
 
 func (d *disk) snapshotFiles() datadir.SnapshotFiles {

@@ -76,7 +76,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 	defer func() {
 		if err != nil {
 			tellRefusal(h.peers, err)
-			err = errors.Join(explainFullDisk(err), h.release())
+			err = errors.Join(explainFullDisk(err, cfg.DataDir), h.release())
 		}
 	}()
 	if err := h.openParts(); err != nil {

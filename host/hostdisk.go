@@ -29,6 +29,7 @@ func (h *RaftHost) DiskReading() DiskReading {
 	r := DiskReading{Low: h.SpaceIsLow()}
 	if u, err := h.storage.disk.usage(); err == nil && u.Total > 0 {
 		r.FreeBytes, r.TotalBytes = u.Free, u.Total
+		r.FreeInodes, r.TotalInodes, r.LacksInodes = u.FreeInodes, u.Inodes, u.LacksInodes()
 	}
 	if l := h.engine.raftLog.Load(); l != nil {
 		r.SyncTime, r.SyncKnown = l.SyncTime()
@@ -60,6 +61,10 @@ func (h *RaftHost) LiveBytes() (n uint64) {
 type DiskReading struct {
 	// FreeBytes is the space that this process may still use. Both sizes are 0 if the file system does not tell.
 	FreeBytes, TotalBytes uint64
+	// FreeInodes and TotalInodes are 0 if the file system has no fixed number of inodes.
+	FreeInodes, TotalInodes uint64
+	// LacksInodes says that so few inodes are left that this host starts no new replica.
+	LacksInodes bool
 	// Low is the answer of SpaceIsLow.
 	Low bool
 	// SyncTime is the mean time of the Raft log's syncs of about the last minute, or the wait so far of a sync that

@@ -157,6 +157,10 @@ func (r *runner) shardLock(shard uint64) *waitlock.Mutex {
 // callEngine starts the replica in the engine, with the state machine that it needs. The initial members are the same at every
 // start, for ever.
 func (r *runner) callEngine(p catalog.Placement, own catalog.Replica, run *running) error {
+	err := r.disk.checkInodes()
+	if err != nil && !r.engine.nodeHost.HasNodeInfo(p.Shard, uint64(own.ID)) {
+		return fmt.Errorf("start replica %d of shard %d: %w", own.ID, p.Shard, err)
+	}
 	var members map[uint64]string
 	join := own.Birth != catalog.BirthInitial
 	if !join {
@@ -166,7 +170,6 @@ func (r *runner) callEngine(p catalog.Placement, own catalog.Replica, run *runni
 		}
 	}
 	cfg := witness.Config(r.replicaConfig(p.Shard, own.ID), birthRole(own.Birth))
-	var err error
 	switch {
 	case run.witness:
 		err = r.engine.nodeHost.StartReplica(members, join, witness.NewStateMachine, cfg)

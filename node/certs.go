@@ -12,22 +12,25 @@ import (
 	"github.com/tierq/tierq/queue/certs"
 )
 
+// certStores are a host's certificates. A nil store means plain text.
+type certStores struct{ peerCerts, apiCerts *certs.Store }
+
 // openCerts reads the files of the TLS that is configured.
-func (n *Node) openCerts() (err error) {
-	own := func(c *x509.Certificate) error { return certs.CheckHost(c, "", n.cfg.Host, n.cfg.TLSRequireHostIDs) }
+func (c *Config) openCerts(log *zap.Logger) (stores certStores, err error) {
+	own := func(cert *x509.Certificate) error { return certs.CheckHost(cert, "", c.Host, c.TLSRequireHostIDs) }
 	open := func(section string, f *TLSFiles, mutual bool, check func(*x509.Certificate) error) *certs.Store {
 		if f == nil {
 			return nil
 		}
 		s, serr := certs.Open(certs.Options{
 			Files: certs.Files(*f), Names: certs.Files{Cert: section + ".cert", Key: section + ".key", CA: section + ".ca"},
-			Mutual: mutual, Check: check, Logger: n.log.With(zap.String("section", section)),
+			Mutual: mutual, Check: check, Logger: log.With(zap.String("section", section)),
 		})
 		err = errors.Join(err, serr)
 		return s
 	}
-	n.peerCerts, n.apiCerts = open("tls", n.cfg.TLS, true, own), open("api_tls", n.cfg.APITLS, false, nil)
-	return err
+	stores = certStores{open("tls", c.TLS, true, own), open("api_tls", c.APITLS, false, nil)}
+	return stores, err
 }
 
 // watchCerts follows the certificates, the operator's token and the issuers' keys until close.
@@ -38,6 +41,9 @@ func (n *Node) watchCerts() {
 	tasks.Go(func() { n.watchOperatorToken(ctx) })
 	issuers := n.openLogin()
 	tasks.Go(func() { issuers.Run(ctx) })
+	if n.cfg.Auth != nil || n.peerCerts != nil || n.apiCerts != nil {
+		tasks.Go(func() { n.setup.watch(ctx) })
+	}
 	for _, s := range []*certs.Store{n.peerCerts, n.apiCerts} {
 		if s != nil {
 			tasks.Go(func() { s.Watch(ctx) })

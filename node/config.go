@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
 	"github.com/tierq/tierq/host"
@@ -300,13 +299,7 @@ func (c *Config) tlsProblems() []error {
 }
 
 // Warnings lists what does not stop the host, but is probably not meant. Each names the key and the fix.
-func (c *Config) Warnings() []string { return slices.Concat(c.doubts, c.addressWarnings()) }
-
-func (c *Config) warn(log *zap.Logger) {
-	for _, w := range c.Warnings() {
-		log.Warn("configuration: " + w)
-	}
-}
+func (c *Config) Warnings() []string { return slices.Concat(c.doubts, c.valueWarnings()) }
 
 // Self is this host's entry; the zero value if it is missing.
 func (c *Config) Self() HostConfig {

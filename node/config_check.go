@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -24,12 +25,16 @@ func CheckConfig(path string) (*Config, []yamlfile.Finding, error) {
 	if f.refused() {
 		return nil, f.Findings, nil
 	}
-	for _, warning := range f.cfg.addressWarnings() {
+	for _, warning := range f.cfg.valueWarnings() {
 		f.noteText(yamlfile.Ambiguous, warning)
 	}
 	f.checkData()
 	f.checkIssuerFiles()
-	f.noteInvalid((&Node{cfg: f.cfg, log: zap.NewNop()}).openCerts())
+	stores, err := f.cfg.openCerts(zap.NewNop())
+	f.noteInvalid(err)
+	for _, warning := range f.cfg.fileWarnings(stores, time.Now()) {
+		f.noteText(yamlfile.Ambiguous, warning.Detail)
+	}
 	_, err = f.cfg.operatorToken()
 	f.noteInvalid(err)
 	return &f.cfg, f.Findings, nil

@@ -22,17 +22,17 @@ func Join(ctx context.Context, cfg Config, token string, log *zap.Logger) error 
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	cfg.warn(log)
 	for i, h := range cfg.Hosts {
 		if anyPort(h.API) { // Open tells the fleet the address, once the port is bound.
 			cfg.Hosts[i].API = NoAddress
 		}
 	}
-	n := &Node{cfg: cfg, log: log}
-	if err := n.openCerts(); err != nil {
+	stores, err := cfg.openCerts(log)
+	if err != nil {
 		return err
 	}
-	_, err := host.Join(ctx, n.hostConfig(Listeners{}), token)
+	n := &Node{cfg: cfg, log: log, certStores: stores, setup: newSetupWarnings(cfg, stores, log)}
+	_, err = host.Join(ctx, n.hostConfig(Listeners{}), token)
 	return err
 }
 

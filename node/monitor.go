@@ -9,7 +9,7 @@ import (
 func (n *Node) openMonitor() {
 	h := monitor.Host{
 		ID: n.id, Raft: n.raft, Member: n.member, Leaders: n.leaders, Quotas: n.quotas, Growths: n.growths,
-		Status: withLimits{n}.Fleet, News: &n.coldNews, Trail: n.cfg.Trail.proto(),
+		Status: withLimits{n}.Fleet, News: &n.coldNews, Trail: n.cfg.Trail.proto(), Warnings: n.warnings,
 	}
 	full := n.cfg.Self().Role == RoleFull
 	if full {

@@ -37,7 +37,6 @@ import (
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/node/internal/sqs"
 	"github.com/tierq/tierq/node/internal/trail"
-	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
 )
@@ -87,11 +86,12 @@ type Node struct {
 
 	deletions *sqs.Deletions // nil unless sqs.wait_after_delete is set
 
-	peerCerts, apiCerts *certs.Store // nil: plain text
-	watching            func()       // ends the watch of the files
-	growing             func()       // ends the driving of growths; nil on a witness host
-	evicting            func()       // ends the eviction of unmatched messages; nil on a witness host
-	recording           func()       // ends the writing of the trail; nil on a witness host
+	certStores
+	setup     *setupWarnings
+	watching  func() // ends the watch of the files
+	growing   func() // ends the driving of growths; nil on a witness host
+	evicting  func() // ends the eviction of unmatched messages; nil on a witness host
+	recording func() // ends the writing of the trail; nil on a witness host
 
 	api, admin *http.Server
 	lean       *lean.Server // of api
@@ -127,23 +127,19 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.registry.MustRegister(logCollector(log))
 	n.metrics = newMetrics(n.registry)
 	n.beat, n.pace, n.deletions = newBeat(n.registry), partition.NewPace(), cfg.SQS.deletions()
-	cfg.warn(n.log)
+	if n.certStores, err = cfg.openCerts(n.log); err != nil {
+		return nil, err
+	}
+	n.setup = newSetupWarnings(cfg, n.certStores, n.log)
 	if err := n.openFleet(); err != nil {
 		return nil, err
 	}
 	n.stops, n.arrival = fleet.NewStops(n.member), fleet.NewArrival(n.member, cfg.CatchUp.readyWithin())
-	if cfg.needsTokens() && cfg.TLS == nil {
-		n.log.Warn("auth.required without tls: whoever reaches the peer port calls as any tenant: give the hosts certificates, or keep their ports on a network of their own")
-	}
-	if err := n.openCerts(); err != nil {
-		return nil, err
-	}
 	if err := n.bind(&ls); err != nil {
 		return nil, err
 	}
 	processFiles.Reserve(n, len(cfg.Hosts))
 	warnOfFileLimit(n.log)
-	warnOfOpenSecrets(&cfg, n.log)
 	defer func() {
 		if err != nil {
 			processFiles.Cancel(n)

@@ -37,6 +37,10 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	}
 	tenant := api.TenantOf(ctx)
 	_, existed := n.member.View().Queue(tenant, r.Name)
+	if !existed && n.raft.DiskReading().LacksInodes {
+		return api.QueueInfo{}, false, code.New(code.StorageHighWatermark, "the disk of host %d has too few free "+
+			"inodes for another replica: grow its file system, or delete unused queues", n.id)
+	}
 	q, err := n.inLayout(ctx, catalog.CreateQueue{
 		OperationID: partition.Operation(r.OperationID), Tenant: tenant, Name: r.Name, Options: opts,
 		Replicas: uint32(r.Replicas), Witnesses: uint32(r.Witnesses), Labels: labels,

@@ -275,7 +275,7 @@ var (
 		"Full replicas that vote, whether they run or not; 1 on a single server. "+
 			"Only the leader's host has this series.", []string{"queue", "partition"}, nil)
 	descCert = prometheus.NewDesc("tierq_certificate_expiry_seconds",
-		"Time until the certificate expires, by use: peer or api. Negative after the expiry, and absent "+
+		"Time until the certificate or its CA expires, by use: peer or api. Negative after the expiry, and absent "+
 			"without TLS.", []string{"use"}, nil)
 	descClock   = prometheus.NewDesc("tierq_clock_offset_seconds", "How far the median of the reachable hosts' clocks is ahead of this host's.", nil, nil)
 	descRefused = prometheus.NewDesc("tierq_clock_refused",
@@ -285,6 +285,9 @@ var (
 	descLow = prometheus.NewDesc("tierq_disk_low",
 		"1 while this host's data disk is nearly full. Partitions with a full replica here then refuse "+
 			"publishes.", nil, nil)
+	descInodes = prometheus.NewDesc("tierq_disk_free_inodes_ratio",
+		"The share of the data disk's inodes that is free. Absent if the file system has no fixed number of inodes.",
+		nil, nil)
 	descPeer = prometheus.NewDesc("tierq_host_heard",
 		"1 while this host hears from the host in the label, 0 while that host is silent.",
 		[]string{"host", "role"}, nil)
@@ -319,6 +322,7 @@ func bit(b bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
+	ch <- descInodes
 	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descDisputed, descLow, descPeer, descQuorum, descCopies, descVoters, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
@@ -353,7 +357,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descClock, clock.Offset.Seconds())
 	gauge(descRefused, bit(clock.Refused))
 	gauge(descDisputed, bit(clock.Disputed))
-	gauge(descLow, bit(n.raft.SpaceIsLow()))
+	disk := n.raft.DiskReading()
+	gauge(descLow, bit(disk.Low))
+	if disk.TotalInodes > 0 {
+		gauge(descInodes, float64(disk.FreeInodes)/float64(disk.TotalInodes))
+	}
 	for _, h := range n.member.View().Hosts() {
 		if h.ID != n.id {
 			gauge(descPeer, bit(n.Alive(h.ID)), itoa(h.ID), h.Role.String())

@@ -379,7 +379,7 @@ func (d *dialer) RoundTrip(r *http.Request) (*http.Response, error) {
 	d.p.sign(out.Header)
 	out.Header.Set(calleeHeader, strconv.FormatUint(d.hostID, 10))
 	resp, err := d.under.RoundTrip(out)
-	if err != nil {
+	if d.pool.noteHandshake(address, err); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(d.p.checkCert(resp.TLS, d.hostID), d.check(address, r.URL.Path, resp.Header)); err != nil {

@@ -24,6 +24,9 @@ type pool struct {
 	mu     sync.Mutex
 	routes map[routeKey]*route
 
+	// handshake is the last failed TLS handshake, or nil if a call has been answered since.
+	handshake atomic.Pointer[failedHandshake]
+
 	astray  atomic.Bool   // the last answer came from another host or fleet
 	detours atomic.Uint64 // how often that has ended
 }

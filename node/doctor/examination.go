@@ -49,12 +49,14 @@ type Examination struct {
 	more int
 
 	// silent has the hosts that do no work: no host hears them, or they are stalled.
-	silent   []uint64
-	stalled  map[uint64]bool
-	faults   faults
-	everyone map[uint64]bool // alive as it would be if no host were silent
-	full     []cause         // the queues that are a cause
-	piles    map[pile]*tally
+	silent  []uint64
+	stalled map[uint64]bool
+	// untrusted has the hosts that run, but with which a TLS handshake fails.
+	untrusted map[uint64]bool
+	faults    faults
+	everyone  map[uint64]bool // alive as it would be if no host were silent
+	full      []cause         // the queues that are a cause
+	piles     map[pile]*tally
 	// catalogStall is why the catalog has no leader, and stall the cause of what Check finds now.
 	catalogStall, stall cause
 	// surveyed and the concerns are for Cards alone. fullConcerns are those of the queues that are a cause.

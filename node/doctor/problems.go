@@ -10,6 +10,8 @@ type problem uint8
 // Failures come first. Within a result, a cause comes before its effects; within a check, the gravest comes first.
 const (
 	callersOwn problem = iota // noted by Examination.Check
+	certificateExpired
+	handshakeFails
 	diskStalled
 	engineStalled
 	hostCutOff
@@ -47,6 +49,10 @@ const (
 	partitionAhead
 	hostUnreachable
 	apiUnspecified
+	configDoubtful
+	certificateExpiring
+	inodesScarce
+	unknownWarning
 	connectionsScarce
 	fileLimitLow
 	moveBlocked
@@ -379,6 +385,47 @@ var problems = [problemCount]description{
 		remedy: "In the host's file, move the address to `listen.api`, and set `api` to the address that clients " +
 			"reach, or to `none`. Check the file with `tierq config check " + advice.HostFile + "`, and restart " +
 			"the host.",
+	},
+	certificateExpired: {
+		check: "certificates", result: Fail,
+		one:  "a certificate of {it} has expired",
+		many: "certificates of {n} hosts have expired",
+		remedy: "New connections fail, and the host cannot start again. Renew the certificate, with " +
+			"`tierq init renew` or with your own CA; see RB-10 of the runbook.",
+	},
+	handshakeFails: {
+		check: "certificates", result: Fail,
+		one:  "{it} fails the TLS handshake with another host",
+		many: "{n} hosts fail the TLS handshake with other hosts",
+		remedy: "Both hosts are running. Run `tierq config check` on the file of each, and replace the certificate " +
+			"or CA that is wrong; see RB-10 of the runbook.",
+	},
+	certificateExpiring: {
+		check: "certificates", result: Warn,
+		one:  "a certificate of {it} expires soon",
+		many: "certificates of {n} hosts expire soon",
+		remedy: "Renew the certificate, with `tierq init renew` or with your own CA. No restart is needed; see RB-10 " +
+			"of the runbook.",
+	},
+	configDoubtful: {
+		check: "config", result: Warn,
+		one:  "the configuration of {it} may not do what you intend",
+		many: "the configurations of {n} hosts may not do what you intend",
+		remedy: "Correct the host's files until `tierq config check` passes. If you have changed the configuration " +
+			"file, restart the host.",
+	},
+	inodesScarce: {
+		check: "inodes", result: Warn,
+		one:  "{it} is running out of inodes",
+		many: "{n} hosts are running out of inodes",
+		remedy: "Each replica needs an inode, and `df -i` shows how many are left. Grow the file system, or delete " +
+			"unused queues; see RB-5 of the runbook.",
+	},
+	unknownWarning: {
+		check: "warnings", result: Warn,
+		one:    "{it} reports a problem",
+		many:   "{n} hosts report problems",
+		remedy: "The host runs a newer version. Run `tierq doctor` of that version to see the fix.",
 	},
 	connectionsScarce: {
 		check: "open-files", result: Warn,

@@ -58,10 +58,13 @@ var bringBack = [problemCount]bool{
 // start such a host.
 func (e *Examination) causeRemedy(p problem, c cause) string {
 	const first = "The hosts run. Do not stop a healthy host now, because it may have the only copy, and first fix "
-	gone := func(host uint64) bool { return !e.stalled[host] && e.silence(host).hosts&c.hosts != 0 }
+	isCause := func(host uint64) bool { return e.silence(host).hosts&c.hosts != 0 }
+	gone := func(host uint64) bool { return !e.stalled[host] && !e.untrusted[host] && isCause(host) }
 	switch {
 	case !bringBack[p] || slices.ContainsFunc(e.silent, gone):
 		return ""
+	case slices.ContainsFunc(e.silent, func(host uint64) bool { return e.untrusted[host] && isCause(host) }):
+		return first + "what the check `certificates` names; see RB-10 of the runbook."
 	case c.hosts != 0 || c.fault.problem == diskSlow:
 		return first + "the host that the check `health` names; see RB-23 of the runbook."
 	case c.fault != fault{}:

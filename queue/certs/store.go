@@ -73,6 +73,8 @@ type material struct {
 	cert   *tls.Certificate // nil: none
 	roots  *x509.CertPool   // nil: the system's
 	ends   time.Time        // of the certificate and its intermediates, the first; zero without a certificate
+	expiry Expiry
+	chain  []*x509.Certificate
 	server *tls.Config
 }
 
@@ -151,9 +153,10 @@ func (s *Store) read() (raw [3][]byte, err error) {
 func (s *Store) parse(raw [3][]byte) (*material, error) {
 	o := &s.opts
 	m := &material{raw: raw}
+	var roots []*x509.Certificate
 	if o.CA != "" {
-		roots, err := parseCerts(raw[2])
-		if err != nil {
+		var err error
+		if roots, err = parseCerts(raw[2]); err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", o.Names.CA, o.CA, err)
 		}
 		m.roots = x509.NewCertPool()
@@ -165,6 +168,7 @@ func (s *Store) parse(raw [3][]byte) (*material, error) {
 		if err := s.parsePair(m); err != nil {
 			return nil, err
 		}
+		m.expiry = s.firstExpiry(m, roots)
 	}
 	m.server = s.serverConfig(m)
 	return m, nil
@@ -180,7 +184,7 @@ func (s *Store) parsePair(m *material) error {
 	if err != nil {
 		return fmt.Errorf("%s, %s: %s and %s are not a pair: %w: replace both", o.Names.Cert, o.Names.Key, o.Cert, o.Key, err)
 	}
-	m.cert, m.ends = &pair, chain[0].NotAfter
+	m.cert, m.chain, m.ends = &pair, chain, chain[0].NotAfter
 	for _, c := range chain[1:] {
 		if c.NotAfter.Before(m.ends) {
 			m.ends = c.NotAfter
@@ -272,13 +276,13 @@ func (s *Store) reloadLocked() (bool, error) {
 	if err != nil {
 		if s.failed != err.Error() || !equal(s.refused, raw) {
 			s.failed, s.refused = err.Error(), raw
-			s.opts.Logger.Error("the certificate files changed and cannot be used: the former ones stay in use", zap.Error(err), zap.Time("ends", old.ends))
+			s.opts.Logger.Error("the certificate files changed and cannot be used: the former ones stay in use", zap.Error(err), zap.Time("ends", old.expiry.Time))
 		}
 		return false, err
 	}
 	s.failed, s.refused = "", [3][]byte{}
 	s.current.Store(m)
-	s.opts.Logger.Info("the certificate files changed and are in use for new connections", zap.String("cert", s.opts.Cert), zap.String("ca", s.opts.CA), zap.Time("ends", m.ends))
+	s.opts.Logger.Info("the certificate files changed and are in use for new connections", zap.String("cert", s.opts.Cert), zap.String("ca", s.opts.CA), zap.Time("ends", m.expiry.Time))
 	return true, nil
 }
 
@@ -323,5 +327,17 @@ func (s *Store) fresh() *material {
 	return s.current.Load()
 }
 
-// Ends is when the certificate in use, or an intermediate one of its chain, ends; zero without a certificate.
-func (s *Store) Ends() time.Time { return s.current.Load().ends }
+// Ends is the time of Expiry.
+func (s *Store) Ends() time.Time { return s.Expiry().Time }
+
+// Expiry describes the certificate that expires first: the one in use, an intermediate one, or the CA. It is zero
+// without a certificate.
+func (s *Store) Expiry() Expiry { return s.current.Load().expiry }
+
+// Certificate returns the certificate in use, or nil. The caller must not change it.
+func (s *Store) Certificate() *x509.Certificate {
+	if chain := s.current.Load().chain; len(chain) > 0 {
+		return chain[0]
+	}
+	return nil
+}

@@ -30,6 +30,7 @@ const reminderInterval = 10 * time.Second
 // Peers asks the host at an address who it is.
 type Peers interface {
 	HelloAt(ctx context.Context, hostID uint64, address string) (*peerv1.HelloResponse, error)
+	FailedHandshake(hostID uint64) string
 }
 
 // Joiner is one host's way into its fleet. Its fields are set once. Safe for concurrent use.
@@ -128,7 +129,11 @@ func (j *Joiner) mayForm(members []catalog.Replica, answers map[uint64]*peerv1.H
 	self := j.Roster.Self()
 	ownInitial := func(r catalog.Replica) bool { return r.HostID == self && r.Birth == catalog.BirthInitial }
 	if !slices.ContainsFunc(members, ownInitial) {
-		return errors.New("no host that was reached knows a fleet")
+		text := "no host that was reached knows a fleet"
+		for _, h := range j.Listed {
+			text += j.handshake(h.ID)
+		}
+		return errors.New(text)
 	}
 	var missing []string
 	for _, r := range members {
@@ -137,7 +142,7 @@ func (j *Joiner) mayForm(members []catalog.Replica, answers map[uint64]*peerv1.H
 		}
 		if a, ok := answers[r.HostID]; !ok {
 			h, _ := j.listed(r.HostID)
-			missing = append(missing, fmt.Sprintf("host %d at %s", r.HostID, h.PeerAddr))
+			missing = append(missing, fmt.Sprintf("host %d at %s", r.HostID, h.PeerAddr)+j.handshake(r.HostID))
 		} else if !slices.Equal(membersOf(a), members) {
 			return fmt.Errorf("host %d has another list of hosts, from which other members of the catalog follow: "+
 				"make the lists equal", r.HostID)
@@ -148,6 +153,14 @@ func (j *Joiner) mayForm(members []catalog.Replica, answers map[uint64]*peerv1.H
 			"no answer from %s", strings.Join(missing, ", "))
 	}
 	return nil
+}
+
+// handshake returns "", or in parentheses why TLS with a host fails.
+func (j *Joiner) handshake(hostID uint64) string {
+	if why := j.Peers.FailedHandshake(hostID); why != "" {
+		return " (" + why + ")"
+	}
+	return ""
 }
 
 // helloAll asks every other listed host who it is, at its listed address. A silent host has no entry.

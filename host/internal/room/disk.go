@@ -25,8 +25,20 @@ const (
 	rationTime = time.Minute
 )
 
-// Usage describes a file system, in bytes.
-type Usage struct{ Free, Total uint64 }
+// Usage describes a file system.
+type Usage struct {
+	Free, Total uint64 // in bytes
+	// Inodes is 0 if the file system has no fixed number of them.
+	FreeInodes, Inodes uint64
+}
+
+// keptInodes is how many inodes new replicas leave for the files of the log and the store.
+const keptInodes = 1000
+
+// LacksInodes reports whether a new replica, which needs a directory, must wait.
+func (u Usage) LacksInodes() bool {
+	return u.Inodes > 0 && u.FreeInodes <= min(keptInodes, u.Inodes/20)
+}
 
 // Stat returns the Usage of the file system that holds dir.
 func Stat(dir string) (Usage, error) {
@@ -34,7 +46,9 @@ func Stat(dir string) (Usage, error) {
 	if err := unix.Statfs(dir, &s); err != nil {
 		return Usage{}, fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
-	return Usage{Free: s.Bavail * uint64(s.Bsize), Total: s.Blocks * uint64(s.Bsize)}, nil
+	return Usage{
+		Free: s.Bavail * uint64(s.Bsize), Total: s.Blocks * uint64(s.Bsize), FreeInodes: s.Ffree, Inodes: s.Files,
+	}, nil
 }
 
 // LackError says that something does not fit.

@@ -104,6 +104,9 @@ func (s *survey) examineHosts(e *doctor.Examination, sc scope) {
 	for _, h := range status.Hosts {
 		r := s.reports[h.Id]
 		e.OpenFiles(h.Id, r.GetOpenFiles())
+		if sc.operator {
+			e.Warnings(h.Id, r.GetReading().GetWarnings())
+		}
 		if h.Alive && !h.Stalled() && r.Report == nil && r.missing != "" {
 			e.Mute(h.Id, r.missing)
 		}

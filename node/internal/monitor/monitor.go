@@ -34,6 +34,8 @@ type Host struct {
 	Trail   *tierqv1.Trail // nil: none
 	// Status returns what FleetStatus tells.
 	Status func() api.Fleet
+	// Warnings returns HostReading.warnings.
+	Warnings func() []*tierqv1.HostWarning
 	// Checks returns a StatusFunc for one report or survey, and Troubled is swarm.Auditor.Troubled. Both are nil on a
 	// witness host.
 	Checks   func() StatusFunc

@@ -143,7 +143,7 @@ func (h *Host) reading(status *tierqv1.FleetStatusResponse) *tierqv1.HostReading
 	disk := h.Raft.DiskReading()
 	r := &tierqv1.HostReading{
 		Version: status.Version, UptimeMs: status.UptimeMs,
-		DiskFreeBytes: disk.FreeBytes, DiskTotalBytes: disk.TotalBytes, DiskLow: disk.Low,
+		DiskFreeBytes: disk.FreeBytes, DiskTotalBytes: disk.TotalBytes, DiskLow: disk.Low, Warnings: h.Warnings(),
 	}
 	if disk.SyncKnown {
 		r.SyncUs = new(uint64(disk.SyncTime.Microseconds()))

@@ -27,13 +27,20 @@ type CA struct {
 	PEM  []byte
 }
 
-// NewCA makes a root with its own key.
+// NewCA makes a root with its own key, which is valid for ten years.
 func NewCA(t testing.TB, name string) *CA {
+	t.Helper()
+	return NewCAFor(t, name, 10*365*24*time.Hour)
+}
+
+// NewCAFor is NewCA for a root that expires after life.
+func NewCAFor(t testing.TB, name string, life time.Duration) *CA {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
 	template := &x509.Certificate{
-		SerialNumber: serial(t), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		SerialNumber: serial(t), Subject: pkix.Name{CommonName: name},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(life),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)

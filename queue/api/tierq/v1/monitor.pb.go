@@ -661,7 +661,9 @@ type HostReading struct {
 	// The mean time of the log's recent syncs; absent if the log has not synced recently.
 	SyncUs *uint64 `protobuf:"varint,6,opt,name=sync_us,json=syncUs,proto3,oneof" json:"sync_us,omitempty"`
 	// This host's replicas that are quarantined; at most 100.
-	Quarantined   []*QuarantinedReplica `protobuf:"bytes,7,rep,name=quarantined,proto3" json:"quarantined,omitempty"`
+	Quarantined []*QuarantinedReplica `protobuf:"bytes,7,rep,name=quarantined,proto3" json:"quarantined,omitempty"`
+	// What the host has found wrong with its own setup; at most 50.
+	Warnings      []*HostWarning `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -745,6 +747,76 @@ func (x *HostReading) GetQuarantined() []*QuarantinedReplica {
 	return nil
 }
 
+func (x *HostReading) GetWarnings() []*HostWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// HostWarning is a problem that only the host itself can see, such as a certificate that expires soon.
+type HostWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The kind of problem, such as config or certificate-expiring. Later versions may add kinds.
+	Kind   string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The other host, if the problem is with the connection to that host.
+	OtherHost     uint64 `protobuf:"varint,3,opt,name=other_host,json=otherHost,proto3" json:"other_host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostWarning) Reset() {
+	*x = HostWarning{}
+	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostWarning) ProtoMessage() {}
+
+func (x *HostWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostWarning.ProtoReflect.Descriptor instead.
+func (*HostWarning) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *HostWarning) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *HostWarning) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *HostWarning) GetOtherHost() uint64 {
+	if x != nil {
+		return x.OtherHost
+	}
+	return 0
+}
+
 type QuarantinedReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -757,7 +829,7 @@ type QuarantinedReplica struct {
 
 func (x *QuarantinedReplica) Reset() {
 	*x = QuarantinedReplica{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +841,7 @@ func (x *QuarantinedReplica) String() string {
 func (*QuarantinedReplica) ProtoMessage() {}
 
 func (x *QuarantinedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +854,7 @@ func (x *QuarantinedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedReplica.ProtoReflect.Descriptor instead.
 func (*QuarantinedReplica) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{6}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *QuarantinedReplica) GetTenant() string {
@@ -834,7 +906,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +918,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +931,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{7}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *QueueCounts) GetTotal() uint32 {
@@ -939,7 +1011,7 @@ type FindingGroup struct {
 
 func (x *FindingGroup) Reset() {
 	*x = FindingGroup{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1023,7 @@ func (x *FindingGroup) String() string {
 func (*FindingGroup) ProtoMessage() {}
 
 func (x *FindingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1036,7 @@ func (x *FindingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindingGroup.ProtoReflect.Descriptor instead.
 func (*FindingGroup) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FindingGroup) GetCheck() string {
@@ -1036,7 +1108,7 @@ type Card struct {
 
 func (x *Card) Reset() {
 	*x = Card{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1120,7 @@ func (x *Card) String() string {
 func (*Card) ProtoMessage() {}
 
 func (x *Card) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1133,7 @@ func (x *Card) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Card.ProtoReflect.Descriptor instead.
 func (*Card) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Card) GetLevel() string {
@@ -1107,7 +1179,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1191,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1204,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Finding) GetSubject() string {
@@ -1184,7 +1256,7 @@ type NextLoss struct {
 
 func (x *NextLoss) Reset() {
 	*x = NextLoss{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1268,7 @@ func (x *NextLoss) String() string {
 func (*NextLoss) ProtoMessage() {}
 
 func (x *NextLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1281,7 @@ func (x *NextLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NextLoss.ProtoReflect.Descriptor instead.
 func (*NextLoss) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NextLoss) GetHost() uint64 {
@@ -1264,7 +1336,7 @@ type ListQueueStatsRequest struct {
 
 func (x *ListQueueStatsRequest) Reset() {
 	*x = ListQueueStatsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1348,7 @@ func (x *ListQueueStatsRequest) String() string {
 func (*ListQueueStatsRequest) ProtoMessage() {}
 
 func (x *ListQueueStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1361,7 @@ func (x *ListQueueStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatsRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueStatsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListQueueStatsRequest) GetAllTenants() bool {
@@ -1361,7 +1433,7 @@ type ListQueueStatsResponse struct {
 
 func (x *ListQueueStatsResponse) Reset() {
 	*x = ListQueueStatsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1445,7 @@ func (x *ListQueueStatsResponse) String() string {
 func (*ListQueueStatsResponse) ProtoMessage() {}
 
 func (x *ListQueueStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1458,7 @@ func (x *ListQueueStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatsResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueStatsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListQueueStatsResponse) GetQueues() []*QueueStats {
@@ -1472,7 +1544,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1556,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1569,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{14}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *QueueStats) GetTenant() string {
@@ -1619,7 +1691,7 @@ type QueueLoad struct {
 
 func (x *QueueLoad) Reset() {
 	*x = QueueLoad{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1703,7 @@ func (x *QueueLoad) String() string {
 func (*QueueLoad) ProtoMessage() {}
 
 func (x *QueueLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1716,7 @@ func (x *QueueLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoad.ProtoReflect.Descriptor instead.
 func (*QueueLoad) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{15}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueueLoad) GetWaiting() uint64 {
@@ -1761,7 +1833,7 @@ type GetQueueStatsRequest struct {
 
 func (x *GetQueueStatsRequest) Reset() {
 	*x = GetQueueStatsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1845,7 @@ func (x *GetQueueStatsRequest) String() string {
 func (*GetQueueStatsRequest) ProtoMessage() {}
 
 func (x *GetQueueStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1858,7 @@ func (x *GetQueueStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueStatsRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueStatsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{16}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetQueueStatsRequest) GetQueue() string {
@@ -1823,7 +1895,7 @@ type GetQueueStatsResponse struct {
 
 func (x *GetQueueStatsResponse) Reset() {
 	*x = GetQueueStatsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1907,7 @@ func (x *GetQueueStatsResponse) String() string {
 func (*GetQueueStatsResponse) ProtoMessage() {}
 
 func (x *GetQueueStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1920,7 @@ func (x *GetQueueStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueStatsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{17}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetQueueStatsResponse) GetStats() *QueueStats {
@@ -1921,7 +1993,7 @@ type PartitionStats struct {
 
 func (x *PartitionStats) Reset() {
 	*x = PartitionStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2005,7 @@ func (x *PartitionStats) String() string {
 func (*PartitionStats) ProtoMessage() {}
 
 func (x *PartitionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2018,7 @@ func (x *PartitionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionStats.ProtoReflect.Descriptor instead.
 func (*PartitionStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{18}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartitionStats) GetNumber() uint32 {
@@ -1990,7 +2062,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2074,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2087,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{19}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetHistoryRequest) GetQueue() string {
@@ -2052,7 +2124,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2136,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2149,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{20}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetHistoryResponse) GetFirstUnixMs() uint64 {
@@ -2152,7 +2224,7 @@ type ListDeadReasonsRequest struct {
 
 func (x *ListDeadReasonsRequest) Reset() {
 	*x = ListDeadReasonsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2236,7 @@ func (x *ListDeadReasonsRequest) String() string {
 func (*ListDeadReasonsRequest) ProtoMessage() {}
 
 func (x *ListDeadReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2249,7 @@ func (x *ListDeadReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{21}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListDeadReasonsRequest) GetQueue() string {
@@ -2223,7 +2295,7 @@ type ListDeadReasonsResponse struct {
 
 func (x *ListDeadReasonsResponse) Reset() {
 	*x = ListDeadReasonsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2307,7 @@ func (x *ListDeadReasonsResponse) String() string {
 func (*ListDeadReasonsResponse) ProtoMessage() {}
 
 func (x *ListDeadReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2320,7 @@ func (x *ListDeadReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{22}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListDeadReasonsResponse) GetReasons() []*DeadReason {
@@ -2293,7 +2365,7 @@ type DeadReason struct {
 
 func (x *DeadReason) Reset() {
 	*x = DeadReason{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2377,7 @@ func (x *DeadReason) String() string {
 func (*DeadReason) ProtoMessage() {}
 
 func (x *DeadReason) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2390,7 @@ func (x *DeadReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadReason.ProtoReflect.Descriptor instead.
 func (*DeadReason) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{23}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeadReason) GetReason() string {
@@ -2369,7 +2441,7 @@ type GetSQSMessageIDRequest struct {
 
 func (x *GetSQSMessageIDRequest) Reset() {
 	*x = GetSQSMessageIDRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2453,7 @@ func (x *GetSQSMessageIDRequest) String() string {
 func (*GetSQSMessageIDRequest) ProtoMessage() {}
 
 func (x *GetSQSMessageIDRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2466,7 @@ func (x *GetSQSMessageIDRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSQSMessageIDRequest.ProtoReflect.Descriptor instead.
 func (*GetSQSMessageIDRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{24}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetSQSMessageIDRequest) GetQueue() string {
@@ -2435,7 +2507,7 @@ type GetSQSMessageIDResponse struct {
 
 func (x *GetSQSMessageIDResponse) Reset() {
 	*x = GetSQSMessageIDResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[25]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2519,7 @@ func (x *GetSQSMessageIDResponse) String() string {
 func (*GetSQSMessageIDResponse) ProtoMessage() {}
 
 func (x *GetSQSMessageIDResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[25]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2532,7 @@ func (x *GetSQSMessageIDResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSQSMessageIDResponse.ProtoReflect.Descriptor instead.
 func (*GetSQSMessageIDResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{25}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetSQSMessageIDResponse) GetMessageId() string {
@@ -2519,7 +2591,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\n" +
 	"unreported\x18\x04 \x01(\tR\n" +
 	"unreported\x12/\n" +
-	"\areading\x18\x05 \x01(\v2\x15.tierq.v1.HostReadingR\areading\"\x9b\x02\n" +
+	"\areading\x18\x05 \x01(\v2\x15.tierq.v1.HostReadingR\areading\"\xce\x02\n" +
 	"\vHostReading\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1b\n" +
 	"\tuptime_ms\x18\x02 \x01(\x04R\buptimeMs\x12&\n" +
@@ -2527,9 +2599,15 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x10disk_total_bytes\x18\x04 \x01(\x04R\x0ediskTotalBytes\x12\x19\n" +
 	"\bdisk_low\x18\x05 \x01(\bR\adiskLow\x12\x1c\n" +
 	"\async_us\x18\x06 \x01(\x04H\x00R\x06syncUs\x88\x01\x01\x12>\n" +
-	"\vquarantined\x18\a \x03(\v2\x1c.tierq.v1.QuarantinedReplicaR\vquarantinedB\n" +
+	"\vquarantined\x18\a \x03(\v2\x1c.tierq.v1.QuarantinedReplicaR\vquarantined\x121\n" +
+	"\bwarnings\x18\b \x03(\v2\x15.tierq.v1.HostWarningR\bwarningsB\n" +
 	"\n" +
-	"\b_sync_us\"x\n" +
+	"\b_sync_us\"X\n" +
+	"\vHostWarning\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x1d\n" +
+	"\n" +
+	"other_host\x18\x03 \x01(\x04R\totherHost\"x\n" +
 	"\x12QuarantinedReplica\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -2734,7 +2812,7 @@ func file_tierq_v1_monitor_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_monitor_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tierq_v1_monitor_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_tierq_v1_monitor_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_tierq_v1_monitor_proto_goTypes = []any{
 	(QueueState)(0),                 // 0: tierq.v1.QueueState
 	(QueueView)(0),                  // 1: tierq.v1.QueueView
@@ -2744,88 +2822,90 @@ var file_tierq_v1_monitor_proto_goTypes = []any{
 	(*Caller)(nil),                  // 5: tierq.v1.Caller
 	(*HostStats)(nil),               // 6: tierq.v1.HostStats
 	(*HostReading)(nil),             // 7: tierq.v1.HostReading
-	(*QuarantinedReplica)(nil),      // 8: tierq.v1.QuarantinedReplica
-	(*QueueCounts)(nil),             // 9: tierq.v1.QueueCounts
-	(*FindingGroup)(nil),            // 10: tierq.v1.FindingGroup
-	(*Card)(nil),                    // 11: tierq.v1.Card
-	(*Finding)(nil),                 // 12: tierq.v1.Finding
-	(*NextLoss)(nil),                // 13: tierq.v1.NextLoss
-	(*ListQueueStatsRequest)(nil),   // 14: tierq.v1.ListQueueStatsRequest
-	(*ListQueueStatsResponse)(nil),  // 15: tierq.v1.ListQueueStatsResponse
-	(*QueueStats)(nil),              // 16: tierq.v1.QueueStats
-	(*QueueLoad)(nil),               // 17: tierq.v1.QueueLoad
-	(*GetQueueStatsRequest)(nil),    // 18: tierq.v1.GetQueueStatsRequest
-	(*GetQueueStatsResponse)(nil),   // 19: tierq.v1.GetQueueStatsResponse
-	(*PartitionStats)(nil),          // 20: tierq.v1.PartitionStats
-	(*GetHistoryRequest)(nil),       // 21: tierq.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),      // 22: tierq.v1.GetHistoryResponse
-	(*ListDeadReasonsRequest)(nil),  // 23: tierq.v1.ListDeadReasonsRequest
-	(*ListDeadReasonsResponse)(nil), // 24: tierq.v1.ListDeadReasonsResponse
-	(*DeadReason)(nil),              // 25: tierq.v1.DeadReason
-	(*GetSQSMessageIDRequest)(nil),  // 26: tierq.v1.GetSQSMessageIDRequest
-	(*GetSQSMessageIDResponse)(nil), // 27: tierq.v1.GetSQSMessageIDResponse
-	nil,                             // 28: tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
-	(*ReplicaMove)(nil),             // 29: tierq.v1.ReplicaMove
-	(*HostRepair)(nil),              // 30: tierq.v1.HostRepair
-	(*Tenant)(nil),                  // 31: tierq.v1.Tenant
-	(*Host)(nil),                    // 32: tierq.v1.Host
-	(*FleetHost)(nil),               // 33: tierq.v1.FleetHost
-	(*Queue)(nil),                   // 34: tierq.v1.Queue
-	(*Group)(nil),                   // 35: tierq.v1.Group
-	(*CheckStatusResponse)(nil),     // 36: tierq.v1.CheckStatusResponse
+	(*HostWarning)(nil),             // 8: tierq.v1.HostWarning
+	(*QuarantinedReplica)(nil),      // 9: tierq.v1.QuarantinedReplica
+	(*QueueCounts)(nil),             // 10: tierq.v1.QueueCounts
+	(*FindingGroup)(nil),            // 11: tierq.v1.FindingGroup
+	(*Card)(nil),                    // 12: tierq.v1.Card
+	(*Finding)(nil),                 // 13: tierq.v1.Finding
+	(*NextLoss)(nil),                // 14: tierq.v1.NextLoss
+	(*ListQueueStatsRequest)(nil),   // 15: tierq.v1.ListQueueStatsRequest
+	(*ListQueueStatsResponse)(nil),  // 16: tierq.v1.ListQueueStatsResponse
+	(*QueueStats)(nil),              // 17: tierq.v1.QueueStats
+	(*QueueLoad)(nil),               // 18: tierq.v1.QueueLoad
+	(*GetQueueStatsRequest)(nil),    // 19: tierq.v1.GetQueueStatsRequest
+	(*GetQueueStatsResponse)(nil),   // 20: tierq.v1.GetQueueStatsResponse
+	(*PartitionStats)(nil),          // 21: tierq.v1.PartitionStats
+	(*GetHistoryRequest)(nil),       // 22: tierq.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),      // 23: tierq.v1.GetHistoryResponse
+	(*ListDeadReasonsRequest)(nil),  // 24: tierq.v1.ListDeadReasonsRequest
+	(*ListDeadReasonsResponse)(nil), // 25: tierq.v1.ListDeadReasonsResponse
+	(*DeadReason)(nil),              // 26: tierq.v1.DeadReason
+	(*GetSQSMessageIDRequest)(nil),  // 27: tierq.v1.GetSQSMessageIDRequest
+	(*GetSQSMessageIDResponse)(nil), // 28: tierq.v1.GetSQSMessageIDResponse
+	nil,                             // 29: tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	(*ReplicaMove)(nil),             // 30: tierq.v1.ReplicaMove
+	(*HostRepair)(nil),              // 31: tierq.v1.HostRepair
+	(*Tenant)(nil),                  // 32: tierq.v1.Tenant
+	(*Host)(nil),                    // 33: tierq.v1.Host
+	(*FleetHost)(nil),               // 34: tierq.v1.FleetHost
+	(*Queue)(nil),                   // 35: tierq.v1.Queue
+	(*Group)(nil),                   // 36: tierq.v1.Group
+	(*CheckStatusResponse)(nil),     // 37: tierq.v1.CheckStatusResponse
 }
 var file_tierq_v1_monitor_proto_depIdxs = []int32{
 	5,  // 0: tierq.v1.OverviewResponse.caller:type_name -> tierq.v1.Caller
 	6,  // 1: tierq.v1.OverviewResponse.hosts:type_name -> tierq.v1.HostStats
-	9,  // 2: tierq.v1.OverviewResponse.queues:type_name -> tierq.v1.QueueCounts
-	10, // 3: tierq.v1.OverviewResponse.findings:type_name -> tierq.v1.FindingGroup
-	13, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
-	29, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
-	30, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
-	11, // 7: tierq.v1.OverviewResponse.cards:type_name -> tierq.v1.Card
-	31, // 8: tierq.v1.OverviewResponse.tenant:type_name -> tierq.v1.Tenant
+	10, // 2: tierq.v1.OverviewResponse.queues:type_name -> tierq.v1.QueueCounts
+	11, // 3: tierq.v1.OverviewResponse.findings:type_name -> tierq.v1.FindingGroup
+	14, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
+	30, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
+	31, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
+	12, // 7: tierq.v1.OverviewResponse.cards:type_name -> tierq.v1.Card
+	32, // 8: tierq.v1.OverviewResponse.tenant:type_name -> tierq.v1.Tenant
 	4,  // 9: tierq.v1.OverviewResponse.trail:type_name -> tierq.v1.Trail
-	32, // 10: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
-	33, // 11: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
+	33, // 10: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
+	34, // 11: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
 	7,  // 12: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
-	8,  // 13: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
-	12, // 14: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
-	10, // 15: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
-	10, // 16: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
-	16, // 17: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
-	12, // 18: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
-	1,  // 19: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
-	16, // 20: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
-	0,  // 21: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
-	17, // 22: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
-	16, // 23: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
-	34, // 24: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
-	35, // 25: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
-	20, // 26: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
-	10, // 27: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
-	11, // 28: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
-	28, // 29: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
-	0,  // 30: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
-	17, // 31: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
-	36, // 32: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
-	25, // 33: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
-	2,  // 34: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
-	14, // 35: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
-	18, // 36: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
-	21, // 37: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
-	23, // 38: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
-	26, // 39: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
-	3,  // 40: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
-	15, // 41: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
-	19, // 42: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
-	22, // 43: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
-	24, // 44: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
-	27, // 45: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
-	40, // [40:46] is the sub-list for method output_type
-	34, // [34:40] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	9,  // 13: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
+	8,  // 14: tierq.v1.HostReading.warnings:type_name -> tierq.v1.HostWarning
+	13, // 15: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
+	11, // 16: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
+	11, // 17: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
+	17, // 18: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
+	13, // 19: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
+	1,  // 20: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
+	17, // 21: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
+	0,  // 22: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
+	18, // 23: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
+	17, // 24: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
+	35, // 25: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
+	36, // 26: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
+	21, // 27: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
+	11, // 28: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
+	12, // 29: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
+	29, // 30: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	0,  // 31: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
+	18, // 32: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
+	37, // 33: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
+	26, // 34: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
+	2,  // 35: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
+	15, // 36: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
+	19, // 37: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
+	22, // 38: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
+	24, // 39: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
+	27, // 40: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
+	3,  // 41: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
+	16, // 42: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
+	20, // 43: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
+	23, // 44: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
+	25, // 45: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
+	28, // 46: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
+	41, // [41:47] is the sub-list for method output_type
+	35, // [35:41] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_monitor_proto_init() }
@@ -2838,15 +2918,15 @@ func file_tierq_v1_monitor_proto_init() {
 	file_tierq_v1_fleet_proto_init()
 	file_tierq_v1_tierq_proto_init()
 	file_tierq_v1_monitor_proto_msgTypes[5].OneofWrappers = []any{}
-	file_tierq_v1_monitor_proto_msgTypes[15].OneofWrappers = []any{}
-	file_tierq_v1_monitor_proto_msgTypes[21].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_monitor_proto_rawDesc), len(file_tierq_v1_monitor_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

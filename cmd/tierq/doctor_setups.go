@@ -1,0 +1,22 @@
+package main
+
+import (
+	"context"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// examineSetups takes each host's own warnings from a survey, which also reaches the witnesses. It needs an operator.
+func (a *app) examineSetups(ctx context.Context, c *client.Client, d *examination) {
+	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+	defer cancel()
+	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{OnlyCold: true})
+	if err != nil && !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) { // Malformed: an older host
+		d.Stalled(func() { d.check("config", "", false, resultWarn, "the hosts' own warnings are left out: %v", err) })
+	}
+	for _, h := range o.GetHosts() {
+		d.Warnings(h.GetHost().GetId(), h.GetReading().GetWarnings())
+	}
+}

@@ -1,0 +1,54 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// The kinds of tierqv1.HostWarning. They are part of the protocol; do not rename them.
+const (
+	WarningConfig              = "config"
+	WarningCertificateExpiring = "certificate-expiring"
+	WarningCertificateExpired  = "certificate-expired"
+	WarningHandshake           = "handshake"
+	WarningInodes              = "inodes"
+)
+
+var warningProblems = map[string]problem{
+	WarningConfig:              configDoubtful,
+	WarningCertificateExpiring: certificateExpiring,
+	WarningCertificateExpired:  certificateExpired,
+	WarningHandshake:           handshakeFails,
+	WarningInodes:              inodesScarce,
+}
+
+// Warnings takes what a host has found wrong with its own setup. Call it after Fleet, and before the checks of queues.
+func (e *Examination) Warnings(host uint64, warnings []*tierqv1.HostWarning) {
+	for _, w := range warnings {
+		if f := e.find(cmp.Or(warningProblems[w.Kind], unknownWarning), ofHost(host)); f != nil {
+			f.say("%s", w.Detail)
+		}
+		if w.Kind == WarningHandshake {
+			e.blameHandshake(w.OtherHost, host)
+		}
+	}
+}
+
+// blameHandshake corrects the findings that advise to start a host. A host that has answered a handshake runs.
+func (e *Examination) blameHandshake(host, caller uint64) {
+	if e.untrusted == nil {
+		e.untrusted = map[uint64]bool{}
+	}
+	e.untrusted[host] = true
+	for i := range e.findings {
+		switch f := &e.findings[i]; {
+		case f.Host == host && (f.problem == hostSilent || f.problem == hostUnjoined || f.problem == hostUnheard):
+			f.Detail = fmt.Sprintf("it runs, but its TLS handshake with host %d fails", caller)
+			f.causeRemedy = problems[handshakeFails].remedy
+		case bringBack[f.problem]:
+			f.causeRemedy = cmp.Or(e.causeRemedy(f.problem, f.names.cause), f.causeRemedy)
+		}
+	}
+}
