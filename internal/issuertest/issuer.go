@@ -32,6 +32,8 @@ type Issuer struct {
 	Down atomic.Bool
 	// Fetches counts the answers with keys.
 	Fetches atomic.Int64
+	// Replaced, if not nil, is the text that stands in place of the keys.
+	Replaced atomic.Pointer[string]
 
 	mu   sync.Mutex
 	keys []jose.JSONWebKey // the last key signs
@@ -69,6 +71,9 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // JWKS returns the public keys.
 func (i *Issuer) JWKS() []byte {
+	if text := i.Replaced.Load(); text != nil {
+		return []byte(*text)
+	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	var set jose.JSONWebKeySet

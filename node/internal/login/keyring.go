@@ -2,6 +2,8 @@ package login
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,7 +120,22 @@ func (r *keyRing) fetch(ctx context.Context) error {
 		keys.former = old.keys
 	}
 	r.keys.Store(keys)
+	r.logChange(old, keys)
 	return nil
+}
+
+// logChange logs what is wrong with a set, unless the old set had the same fault. old may be nil.
+func (r *keyRing) logChange(old, keys *keySet) {
+	for _, k := range keys.skipped {
+		if old == nil || !slices.Contains(old.skipped, k) {
+			r.log.Info("a key of an issuer is skipped", event.Is("issuer-key-skipped"),
+				zap.String("kid", fmt.Sprintf("%.100s", k.id)), zap.String("reason", k.reason))
+		}
+	}
+	if err := keys.unusable(); err != nil && (old == nil || old.unusable() == nil) {
+		r.log.Warn("an issuer lists no usable key: all its JWTs are refused", event.Is("issuer-no-keys"),
+			zap.Error(err))
+	}
 }
 
 func (r *keyRing) endFetch(began time.Time, err error) {

@@ -4,7 +4,6 @@ package login
 
 import (
 	"context"
-	"crypto"
 	"crypto/sha256"
 	"errors"
 	"strings"
@@ -26,12 +25,6 @@ const (
 	maxSubjectBytes = 512
 	maxCached       = 10_000
 )
-
-// asymmetric lists the algorithms that count. With a symmetric algorithm, anybody could sign with the public key.
-var asymmetric = []jose.SignatureAlgorithm{
-	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
-	jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
-}
 
 // Issuer is a checked entry of auth.issuers.
 type Issuer struct {
@@ -179,8 +172,12 @@ func (v *Verifier) verify(ctx context.Context, text string) (verified, *code.Err
 // issuerSkew is how far an issuer's clock may be behind before a token of a new key passes for an old token.
 const issuerSkew = 5 * time.Second
 
-// unknownSigner is final only if the key was withdrawn, or the keys were read after the token was issued.
+// unknownSigner is final only if the key was withdrawn or skipped, or the keys were read after the token was issued.
 func unknownSigner(u unproven, keys *keySet, keysRead time.Time) *code.Error {
+	if reason := keys.whySkipped(u.header); reason != "" {
+		return refuse("is signed by a key that this host cannot use, because %s: let the issuer sign with another key",
+			reason)
+	}
 	if keys.had(u.header) || !keysRead.IsZero() && keysRead.After(u.IssuedAt.Time().Add(issuerSkew)) {
 		return refuse("is signed by a key that the issuer does not list: get a new token")
 	}
@@ -190,9 +187,9 @@ func unknownSigner(u unproven, keys *keySet, keysRead time.Time) *code.Error {
 	return e
 }
 
-func (i issuer) check(ctx context.Context, text string, u unproven, keys []crypto.PublicKey) (api.Bearer, *code.Error) {
+func (i issuer) check(ctx context.Context, text string, u unproven, keys publicKeys) (api.Bearer, *code.Error) {
 	config := &oidc.Config{ClientID: i.Audience, SupportedSigningAlgs: []string{u.header.Algorithm}}
-	token, err := oidc.NewVerifier(i.Name, &oidc.StaticKeySet{PublicKeys: keys}, config).Verify(ctx, text)
+	token, err := oidc.NewVerifier(i.Name, keys, config).Verify(ctx, text)
 	who := api.Identity{Issuer: i.Name, Subject: u.Subject}
 	if _, expired := errors.AsType[*oidc.TokenExpiredError](err); expired { // go-oidc checks the signature first.
 		b := api.Bearer{Identity: who, Expires: u.Expiry.Time()}

@@ -55,7 +55,10 @@ func withKeys(t testing.TB, s Source) *Verifier {
 
 // inBubble reads an issuer's keys without a network, for a fake clock.
 func inBubble(t *testing.T, i *issuertest.Issuer) *Verifier {
-	v := verifierOf(Source{Name: i.URL})
+	return run(t, offline(verifierOf(Source{Name: i.URL}), i))
+}
+
+func offline(v *Verifier, i *issuertest.Issuer) *Verifier {
 	v.issuers[0].ring.source = func(ctx context.Context) (string, error) {
 		if i.Fetches.Add(1); i.Down.Load() {
 			<-ctx.Done()
@@ -63,7 +66,7 @@ func inBubble(t *testing.T, i *issuertest.Issuer) *Verifier {
 		}
 		return string(i.JWKS()), nil
 	}
-	return run(t, v)
+	return v
 }
 
 func pass(d time.Duration) {
@@ -294,7 +297,10 @@ func FuzzLogin(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		require.NotEqual(t, code.OK, codeOf(v, text))
 		if set, err := parseKeys(text); err == nil {
-			require.NotEmpty(t, set.keys)
+			require.Equal(t, len(set.keys) == 0, set.unusable() != nil)
+			for _, k := range set.keys {
+				require.True(t, k.Valid() && k.IsPublic())
+			}
 		}
 	})
 }

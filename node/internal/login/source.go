@@ -53,8 +53,12 @@ func (s Source) CheckFiles() error {
 		return err
 	}
 	text, err := readFile(s.JWKSFile)
+	var keys *keySet
 	if err == nil {
-		_, err = parseKeys(text)
+		keys, err = parseKeys(text)
+	}
+	if err == nil {
+		err = keys.unusable()
 	}
 	if err != nil {
 		return fmt.Errorf("jwks_file: %w", err)
