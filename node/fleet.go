@@ -77,7 +77,7 @@ func (n *Node) openFleet() error {
 	n.member = fleet.NewMember(n.id, n.log)
 	n.leaders = &fleet.Leaders{Member: n.member}
 	n.growths = fleet.NewGrowths(n.member, n.metrics.failures.WithLabelValues(workGrowth), n.cfg.growthAt)
-	n.quotas = fleet.NewQuotas(n.member, fleet.Bounds(n.cfg.Bounds))
+	n.quotas = fleet.NewQuotas(n.member, fleet.Bounds(n.cfg.Bounds), n.cfg.Trail.auditLog())
 	n.access = fleet.NewAccess(n.quotas, n.cfg.needsTokens(), operator)
 	n.hostCalls, n.accessCalls, n.fleetCalls = &fleet.Hosts{Leaders: n.leaders, Events: n.events}, n.access, n.growths
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/node/internal/trail"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -20,6 +21,8 @@ type TrailConfig struct {
 	Queue  string `yaml:"queue"`
 	// Required refuses an act whose intent cannot be stored, except to the token of Auth.OperatorTokenFile.
 	Required bool `yaml:"required"`
+	// Create makes the tenant and the queue whenever they are missing. The queue keeps 365 days, and at most 4 GiB.
+	Create bool `yaml:"create,omitempty"`
 }
 
 func (c *Config) trailProblems() (problems []error) {
@@ -41,6 +44,10 @@ func (c *Config) trailProblems() (problems []error) {
 	return problems
 }
 
+func (t TrailConfig) auditLog() fleet.AuditLog {
+	return fleet.AuditLog{Tenant: t.Tenant, Queue: t.Queue}
+}
+
 // proto returns nil without a queue.
 func (t TrailConfig) proto() *tierqv1.Trail {
 	if t.Queue == "" {
@@ -51,9 +58,14 @@ func (t TrailConfig) proto() *tierqv1.Trail {
 
 func (n *Node) newTrail() *trail.Recorder {
 	t := n.cfg.Trail
-	return trail.New(trail.Options{
+	o := trail.Options{
 		Host: n.id, Tenant: t.Tenant, Queue: t.Queue, Required: t.Required, Logger: n.log, Registerer: n.registry,
-	})
+	}
+	if t.Create {
+		o.Create = func(ctx context.Context) error { return t.auditLog().Create(ctx, n.member, n) }
+		o.AwaitFleet = n.member.AwaitFounders
+	}
+	return trail.New(o)
 }
 
 func publishBy(public *api.Server) trail.Publish {

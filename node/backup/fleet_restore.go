@@ -115,7 +115,7 @@ func (f Fleet) prepare(ctx context.Context, restores []*tenantRestore) (map[stri
 			}
 			continue
 		}
-		if err := f.As(ctx, r.into, func(c Client) error { return beginTaken(ctx, c, r.jobs) }); err != nil {
+		if err := f.As(ctx, r.into, func(c Client) error { return f.beginTakenOf(ctx, c, r) }); err != nil {
 			return nil, err
 		}
 		if err := r.admit(have[r.tenant], fullHosts); err != nil {
@@ -190,8 +190,9 @@ func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
 			continue
 		}
 		err = errors.Join(err, f.As(ctx, s.into, func(c Client) error {
-			return sidebyside.Do(len(s.queues), func(i int) error {
-				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: m.restoreOf(s.queues[i], o)})
+			restores := m.restoresOf(ctx, c, s, o)
+			return sidebyside.Do(len(restores), func(i int) error {
+				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: restores[i]})
 				if err == nil {
 					removed.Store(true)
 				} else if !code.Is(err, code.UnknownQueue) {

@@ -3,6 +3,7 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -19,6 +20,7 @@ type Quotas struct {
 	*Member
 	publishes publishQuotas
 	bounds    Bounds
+	auditLog  AuditLog
 	leases    *home.Budget
 	groups    groupArbiter
 	sums      sums
@@ -29,6 +31,7 @@ type Quotas struct {
 	version  uint64              // of the catalog that accounts follows
 	accounts map[string]*account // by tenant
 	streams  int
+	alone    bool // what defaultIsAlone said at version
 }
 
 // account is what one tenant holds on this host. The counts of streams are guarded by Quotas.mu.
@@ -38,9 +41,11 @@ type account struct {
 }
 
 // NewQuotas returns the Quotas of a host with these bounds.
-func NewQuotas(m *Member, b Bounds) *Quotas {
+func NewQuotas(m *Member, b Bounds, l AuditLog) *Quotas {
 	b = b.withDefaults()
-	return &Quotas{Member: m, publishes: newPublishQuotas(), bounds: b, leases: home.NewBudget(int(b.MaxLeases))}
+	return &Quotas{
+		Member: m, publishes: newPublishQuotas(), bounds: b, auditLog: l, leases: home.NewBudget(int(b.MaxLeases)),
+	}
 }
 
 // Follow takes up the tenants and quotas of a catalog, unless a newer one was seen.
@@ -50,14 +55,17 @@ func (qs *Quotas) Follow(v *catalog.View) {
 	if qs.accounts != nil && v.Version() <= qs.version {
 		return
 	}
-	if qs.accounts != nil && !v.TenantsChangedSince(qs.version) {
+	// A new queue can matter only in the audit log's tenant, and only if that is the second tenant.
+	if qs.accounts != nil && !v.TenantsChangedSince(qs.version) &&
+		(len(qs.accounts) != 2 || qs.alone == qs.defaultIsAlone(v, allTenants(v))) {
 		qs.version = v.Version()
 		return
 	}
 	qs.publishes.keepTenants(v)
 	tenants, accounts := allTenants(v), map[string]*account{}
+	qs.alone = qs.defaultIsAlone(v, tenants)
 	for _, t := range tenants {
-		a, limits := qs.accounts[t.Name], qs.bounds.of(t, len(tenants) == 1)
+		a, limits := qs.accounts[t.Name], qs.bounds.of(t, qs.alone)
 		if a == nil {
 			a = qs.newAccount(t.Name, limits.MaxLeases)
 		}
@@ -128,7 +136,7 @@ func (qs *Quotas) AdmitMove(ctx context.Context, leases, toHost uint64) error {
 			}
 		}
 	}
-	if limit := qs.bounds.in(v, tenant).MaxLeases; there > 0 && there+leases > uint64(limit) {
+	if limit := qs.limitsOf(v, tenant).MaxLeases; there > 0 && there+leases > uint64(limit) {
 		return code.New(code.LimitReached, "the group holds %d leases, and the tenant holds %d of %d on host %d: "+
 			"ack messages first, or raise the quota with %s", leases, there, limit, toHost,
 			advice.RaiseQuota(tenant, "max-leases", uint64(limit), there+leases))
@@ -146,10 +154,11 @@ func (b Bounds) withDefaults() Bounds {
 	return Bounds{cmp.Or(b.MaxLeases, 300_000), cmp.Or(b.MaxStreams, 12_000), cmp.Or(b.MaxGroups, 300_000)}
 }
 
-// of returns the quotas in force for a tenant on a host with these bounds. The fleet's only tenant gets the whole host.
+// of returns the quotas in force for a tenant on a host with these bounds. If the default tenant is alone, it gets
+// the whole host.
 func (b Bounds) of(t catalog.Tenant, alone bool) Bounds {
 	quota := func(set, host uint32) uint32 {
-		if alone {
+		if alone && t.Name == catalog.DefaultTenant {
 			return cmp.Or(set, host)
 		}
 		return cmp.Or(set, host/tenantParts, 1)
@@ -161,10 +170,17 @@ func (b Bounds) of(t catalog.Tenant, alone bool) Bounds {
 	}
 }
 
-// in is like of for the tenant of a name.
-func (b Bounds) in(v *catalog.View, tenant string) Bounds {
+// limitsOf returns the quotas in force for the tenant of a name.
+func (qs *Quotas) limitsOf(v *catalog.View, tenant string) Bounds {
 	t, _ := v.Tenant(tenant)
-	return b.of(t, len(allTenants(v)) == 1)
+	return qs.bounds.of(t, qs.defaultIsAlone(v, allTenants(v)))
+}
+
+// defaultIsAlone reports whether the default tenant shares the hosts with nothing but the audit log.
+func (qs *Quotas) defaultIsAlone(v *catalog.View, tenants []catalog.Tenant) bool {
+	return !slices.ContainsFunc(tenants, func(t catalog.Tenant) bool {
+		return t.Name != catalog.DefaultTenant && !qs.auditLog.isAllOf(v, t.Name)
+	})
 }
 
 // allTenants lists the tenants, including those without a record: the default tenant if that was never put, and owners

@@ -178,7 +178,7 @@ func (s quotaService) ReserveGroups(
 	err := s.qs.groups.reserve(ctx, r, func() groupRoom {
 		sum, all := s.qs.sumOf(r.Tenant, groupLook)
 		return groupRoom{
-			tenant: sum.groups, maxTenant: s.qs.bounds.in(s.qs.raft.Catalog(), r.Tenant).MaxGroups,
+			tenant: sum.groups, maxTenant: s.qs.limitsOf(s.qs.raft.Catalog(), r.Tenant).MaxGroups,
 			all: all, maxAll: s.qs.bounds.MaxGroups, name: r.Tenant,
 		}
 	})

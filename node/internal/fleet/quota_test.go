@@ -27,7 +27,7 @@ func TestPublishRateHoldsForEveryBatchSize(t *testing.T) {
 
 func TestDefaultQuotasArePartOfTheHost(t *testing.T) {
 	host := Bounds{MaxGroups: 2}.withDefaults()
-	require.Equal(t, host, host.in(catalog.NewState().Seal(), catalog.DefaultTenant))
+	require.Equal(t, host, (&Quotas{bounds: host}).limitsOf(catalog.NewState().Seal(), catalog.DefaultTenant))
 	tenant := catalog.Tenant{Limits: catalog.Limits{MaxStreams: 7}}
 	require.Equal(t, Bounds{MaxLeases: 100_000, MaxStreams: 7, MaxGroups: 1}, host.of(tenant, false))
 }

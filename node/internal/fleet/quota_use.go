@@ -29,7 +29,7 @@ func (qs *Quotas) TenantsHere(v *catalog.View) []api.TenantInfo {
 	return qs.tenantInfos(v, hostUses{qs.id: qs.use()})
 }
 
-// quotasOf describes a tenant without its use. alone says that the fleet has no other tenant.
+// quotasOf describes a tenant without its use. alone is the result of defaultIsAlone.
 func (qs *Quotas) quotasOf(v *catalog.View, t catalog.Tenant, alone bool) api.TenantInfo {
 	limits := qs.bounds.of(t, alone)
 	quota := func(set, limit uint32) api.Quota { return api.Quota{Max: set, HasMax: set != 0, Limit: limit} }
@@ -45,9 +45,9 @@ func (qs *Quotas) quotasOf(v *catalog.View, t catalog.Tenant, alone bool) api.Te
 // tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
 func (qs *Quotas) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
 	tenants, age := allTenants(v), time.Duration(0)
-	out := make([]api.TenantInfo, len(tenants))
+	out, alone := make([]api.TenantInfo, len(tenants)), qs.defaultIsAlone(v, tenants)
 	for i, t := range tenants {
-		info := qs.quotasOf(v, t, len(tenants) == 1)
+		info := qs.quotasOf(v, t, alone)
 		sum, _ := qs.sumOf(t.Name, age)
 		age = time.Second // One look serves all tenants.
 		info.Queues, info.StoredBytes, info.ChargedBytes = uint32(v.QueueCount(t.Name)), sum.stored, sum.charged

@@ -46,7 +46,11 @@ type Options struct {
 	// Tenant and Queue name the trail. Without a queue the records only go to the log.
 	Tenant, Queue string
 	// Required refuses an act whose intent is not stored, unless the token of the host's file asks for the act.
-	Required   bool
+	Required bool
+	// Create makes the queue if it is missing, and may be nil. It is called when a record finds no queue, and at the
+	// start, once AwaitFleet has returned nil. Set both or neither.
+	Create, AwaitFleet func(context.Context) error
+
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer
 }

@@ -54,10 +54,13 @@ func (e *entry) await(ctx context.Context) bool {
 type writer struct {
 	tenant, queue string
 	producer      uint64
+	epoch         uint64 // used only by run
 	log           *zap.Logger
 	lost          prometheus.Counter
 	tellOfLoss    rate.Sometimes
 	added         chan struct{}
+	// create and awaitFleet are those of Options.
+	create, awaitFleet func(context.Context) error
 
 	mu      sync.Mutex
 	seq     uint64
@@ -68,7 +71,7 @@ func newWriter(o Options) *writer {
 	w := &writer{
 		tenant: o.Tenant, queue: o.Queue, producer: rand.Uint64() | 1, added: make(chan struct{}, 1),
 		log:        o.Logger.With(zap.String("tenant", o.Tenant), zap.String("queue", o.Queue)),
-		tellOfLoss: rate.Sometimes{Interval: time.Minute},
+		tellOfLoss: rate.Sometimes{Interval: time.Minute}, create: o.Create, awaitFleet: o.AwaitFleet,
 	}
 	w.lost = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "tierq_trail_lost_total", Help: "Audit records that could not be stored in the audit log's queue, and " +
@@ -137,6 +140,9 @@ func (w *writer) start(publish Publish) (stop func()) {
 	ctx, cancel := context.WithCancel(api.WithTenant(context.Background(), w.tenant))
 	var running sync.WaitGroup
 	running.Go(func() { w.run(ctx, publish) })
+	if w.create != nil {
+		running.Go(func() { w.createAtStart(ctx) })
+	}
 	return func() {
 		last, giveUp := context.WithTimeout(ctx, patience)
 		defer giveUp()
@@ -152,6 +158,23 @@ func (w *writer) start(publish Publish) (stop func()) {
 	}
 }
 
+// createAtStart lets readers find the queue before its first record. A failure is reported once a record waits.
+func (w *writer) createAtStart(ctx context.Context) {
+	for pause := firstPause; w.awaitFleet(ctx) == nil && w.createQueue(ctx) != nil; pause = min(2*pause, time.Minute) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (w *writer) createQueue(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	return w.create(ctx)
+}
+
 func (w *writer) run(ctx context.Context, publish Publish) {
 	size, pause, told := maxBatch, firstPause, code.Code(0)
 	for ctx.Err() == nil {
@@ -164,6 +187,14 @@ func (w *writer) run(ctx context.Context, publish Publish) {
 			continue
 		}
 		failed := w.send(ctx, publish, batch)
+		if failed != nil && failed.Code == code.UnknownQueue && w.create != nil {
+			if err := w.createQueue(ctx); err != nil {
+				failed = refusal.Of(err)
+			}
+		}
+		if failed != nil && failed.Code == code.ProducerEpochStale { // A restored queue demands a new epoch.
+			w.epoch++
+		}
 		if failed == nil {
 			if told != 0 {
 				w.log.Info("the audit log is written again", event.Is("trail-resumed"))
@@ -186,7 +217,8 @@ func (w *writer) run(ctx context.Context, publish Publish) {
 // send ends the entries that are stored or never can be, and returns why others stay.
 func (w *writer) send(ctx context.Context, publish Publish, batch []*entry) (failed *code.Error) {
 	m := &tierqv1.PublishRequest{
-		Queue: w.queue, Partition: new(uint32), ProducerId: w.producer, Low: batch[0].message.Seq,
+		Queue: w.queue, Partition: new(uint32), ProducerId: w.producer, ProducerEpoch: w.epoch,
+		Low: batch[0].message.Seq,
 	}
 	for _, e := range batch {
 		m.Messages = append(m.Messages, e.message)

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/backup"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+func createsTrail(c *Config) { c.Trail = TrailConfig{Tenant: "ops", Queue: "trail", Create: true} }
+
+// recorded returns "KIND CALL QUEUE" for each record in a queue of the tenant ops.
+func recorded(t *testing.T, ops *client.Client, queue string) (lines []string) {
+	page, _ := ops.Browse(t.Context(), &tierqv1.BrowseRequest{Queue: queue, Partition: new(uint32), Limit: 1000})
+	for _, m := range page.GetMessages() {
+		var r api.TrailRecord
+		require.NoError(t, json.Unmarshal(m.Body, &r))
+		lines = append(lines, r.Kind+" "+r.Call+" "+r.Queue)
+	}
+	return lines
+}
+
+func (f *faultFleet) awaitRecord(ops *client.Client, line string) {
+	f.eventually(line, func() bool { return slices.Contains(recorded(f.T, ops, "trail"), line) })
+}
+
+func TestHostsCreateTheAuditLog(t *testing.T) { fleettest.Run(t, testHostsCreateTheAuditLog) }
+
+func testHostsCreateTheAuditLog(t *testing.T) {
+	f := openFleet(t, layoutOf{full: 2, witnesses: 1, config: createsTrail}, 8*time.Minute)
+	c, ops := f.clientOf(""), f.clientOf("ops")
+	create := func(c *client.Client, name string) {
+		_, err := c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: name})
+		require.NoError(t, err)
+	}
+	create(c, "first")
+	f.awaitRecord(ops, "outcome CreateQueue first")
+	require.Equal(t, "intent CreateQueue first", recorded(t, ops, "trail")[0])
+	q, _ := f.nodes[0].member.FreshView(f.ctx).Queue("ops", "trail")
+	require.EqualValues(t, 365*24*time.Hour/time.Millisecond, q.Options.RetainMs)
+	require.Positive(t, q.Options.RetainBytes)
+	require.Less(t, 2*q.Options.RetainBytes, q.Options.MaxBytes, "the queue is never full")
+
+	// A fleet has its own audit log before it restores another one.
+	dir, _ := f.saveAll("")
+	require.NoError(t, c.DeleteQueue(f.ctx, "first"))
+	var restored []backup.Restored
+	for range 2 {
+		var err error
+		restored, err = f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{})
+		require.NoError(t, err)
+		require.Len(t, restored, 2)
+	}
+	require.True(t, strings.HasPrefix(restored[1].Name, "trail-") && restored[1].Before, restored[1])
+	require.Contains(t, recorded(t, ops, restored[1].Name), "outcome CreateQueue first")
+	f.awaitRecord(ops, "outcome DeleteQueue first")
+
+	_, err := f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{FromTenant: "ops", Queue: "trail"})
+	require.True(t, code.Is(err, code.QueueExistsMismatch), "a queue that is named keeps its name: %v", err)
+	_, err = f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{FromTenant: "ops", Queue: "trail", Replace: q.ID})
+	require.NoError(t, err)
+	f.awaitRecord(ops, "outcome FinishRestore trail")
+	require.Equal(t, "intent CreateQueue first", recorded(t, ops, "trail")[0])
+	require.NotContains(t, recorded(t, ops, "trail"), "outcome DeleteQueue first")
+
+	require.NoError(t, ops.DeleteQueue(f.ctx, "trail"))
+	f.awaitRecord(ops, "outcome DeleteQueue trail")
+
+	streams := func() (limits []uint32) {
+		tenants, err := c.ListTenants(f.ctx)
+		require.NoError(t, err)
+		for _, tenant := range tenants {
+			limits = append(limits, tenant.GetStreams().GetLimit())
+		}
+		return limits
+	}
+	require.Equal(t, []uint32{12_000, 4_000}, streams(), "the audit log takes nothing from the default tenant")
+	create(ops, "work")
+	require.Equal(t, []uint32{4_000, 4_000}, streams())
+}
+
+func TestASingleServerCreatesTheAuditLog(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		cfg, err := SingleOptions{Data: filepath.Join(t.TempDir(), "data"), API: anyLoopbackPort}.Config()
+		require.NoError(t, err)
+		createsTrail(&cfg)
+		n, err := Open(cfg, Listeners{}, testLog(t, zapLevel))
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, n.Close()) })
+		require.Eventually(t, func() bool {
+			q, _ := n.raft.Catalog().Queue("ops", "trail")
+			return q.Replicas == 1
+		}, time.Minute, 10*time.Millisecond, "no call is needed")
+	})
+}
