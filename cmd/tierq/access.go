@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierq/tierq/internal/connection"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -25,11 +26,11 @@ type authFlags struct {
 	text         *string // the token, once it was read
 }
 
-func (f *authFlags) register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.file, "token-file", os.Getenv("TIERQ_TOKEN_FILE"),
+func (f *authFlags) register(fs *pflag.FlagSet, env connection.Settings) {
+	fs.StringVar(&f.file, "token-file", env.TokenFile,
 		"file that contains the access token, if the fleet requires one (env TIERQ_TOKEN_FILE, or TIERQ_TOKEN for "+
 			"the token itself)")
-	fs.StringVar(&f.tenant, "tenant", os.Getenv("TIERQ_TENANT"),
+	fs.StringVar(&f.tenant, "tenant", env.Tenant,
 		"tenant to work in, for an operator's token (env TIERQ_TENANT)")
 }
 
@@ -43,41 +44,16 @@ func (a *app) readCredentials() error {
 			return err
 		}
 	}
-	token, err := a.token()
-	if err != nil {
-		return err
+	token, err := a.connection().ReadToken(flagNames)
+	if errors.Is(err, notation.ErrNoToken) {
+		a.complain("warning: " + err.Error())
+	} else if err != nil {
+		return usagef("%v", err)
 	}
 	a.auth.text = &token
 	a.warnOfOpenSecret("--token-file", a.auth.file)
 	a.warnOfOpenSecret("--cert-key", a.tls.key)
 	return nil
-}
-
-// token is empty without one. A file without a token is no error, because a fleet may want none.
-func (a *app) token() (string, error) {
-	if a.auth.file == "" {
-		token, err := notation.Token([]byte(os.Getenv("TIERQ_TOKEN")))
-		if err != nil && !errors.Is(err, notation.ErrNoToken) {
-			return "", usagef("TIERQ_TOKEN %v", err)
-		}
-		return token, nil
-	}
-	token, err := notation.ReadToken(a.auth.file)
-	if errors.Is(err, notation.ErrNoToken) {
-		a.complain("warning: --token-file: " + err.Error())
-	} else if err != nil {
-		return "", usagef("--token-file: %v", err)
-	}
-	return token, nil
-}
-
-// renewal reads the token file again. It is nil without a token, and for a pipe, which can be read only once.
-func (f *authFlags) renewal() client.TokenSource {
-	path := f.file
-	if info, err := os.Stat(path); *f.text == "" || err != nil || !info.Mode().IsRegular() {
-		return nil
-	}
-	return func(context.Context) (string, error) { return notation.ReadToken(path) }
 }
 
 // source is added to the refusal of a token.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/connection"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -53,7 +53,7 @@ type app struct {
 	began bool
 }
 
-const defaultAddr = "127.0.0.1:7188"
+const defaultAddr = connection.DefaultAddr
 
 func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
@@ -75,17 +75,14 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	root.SetOut(a.out)
 	root.SetFlagErrorFunc(explainFlagError)
-	addr := os.Getenv("TIERQ_ADDR")
-	if addr == "" {
-		addr = defaultAddr
-	}
+	env := connection.FromEnv()
 	fs := root.PersistentFlags()
-	fs.StringVar(&a.addr, "addr", addr, "API addresses of the fleet's hosts, separated by commas (env TIERQ_ADDR)")
+	fs.StringVar(&a.addr, "addr", env.Addr, "API addresses of the fleet's hosts, separated by commas (env TIERQ_ADDR)")
 	fs.BoolVar(&a.json, "json", false, "print JSON for scripts")
 	fs.DurationVar(&a.timeout, "timeout", 0,
 		"how long to keep trying (default 10s; 60s for send, shard digest and doctor; no limit for shard check)")
-	a.tls.register(fs)
-	a.auth.register(fs)
+	a.tls.register(fs, env)
+	a.auth.register(fs, env)
 	for _, command := range commands {
 		root.AddCommand(command(a))
 	}
@@ -214,20 +211,16 @@ func exitOf(e *code.Error) int {
 
 // options are what every client of this program starts from.
 func (a *app) options() (client.Options, error) {
-	o := client.Options{RefreshEvery: -1, CallTimeout: a.tryFor(10 * time.Second)}
-	for _, addr := range strings.Split(a.addr, ",") {
-		if addr = strings.TrimSpace(addr); addr != "" {
-			o.Addrs = append(o.Addrs, addr)
-		}
-	}
+	s := a.connection()
+	o := client.Options{Addrs: s.Addrs(), RefreshEvery: -1, CallTimeout: a.tryFor(10 * time.Second)}
 	var err error
-	if o.TLS, err = a.tls.store(); err != nil {
-		return o, err
+	if o.TLS, err = s.OpenTLS(flagNames); err != nil {
+		return o, usagef("%v", err)
 	}
 	if err := a.readCredentials(); err != nil {
 		return o, err
 	}
-	o.Token, o.TokenSource, o.Tenant = *a.auth.text, a.auth.renewal(), a.auth.tenant
+	o.Token, o.TokenSource, o.Tenant = *a.auth.text, s.Renewal(*a.auth.text), s.Tenant
 	o.EnsureDefaults()
 	if err = o.Validate(); err != nil {
 		return o, usagef("--addr: %v", err)

@@ -37,7 +37,7 @@ func (a *app) runbookLink(entry string) string {
 	addrs := append(slices.Clone(a.ordered), splitList(a.addr)...)
 	base := append(addrs, defaultAddr)[0]
 	if !strings.Contains(base, "://") {
-		if a.tls.wanted() {
+		if a.connection().UsesTLS() {
 			base = "https://" + base
 		} else {
 			base = "http://" + base

@@ -64,7 +64,7 @@ func New(o Options) (*Client, error) {
 	o.NoUpgrade = o.NoUpgrade || o.HTTPClient != nil
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
-		return nil, &code.Error{Code: code.InvalidArgument, Effect: code.EffectNone, Text: err.Error(), Cause: err}
+		return nil, invalidOptions(err)
 	}
 	c := &Client{
 		opts: o, randomProducer: random, scheme: o.scheme(), log: o.Logger,

@@ -22,7 +22,8 @@ import (
 // default.
 type Options struct {
 	// Addrs are API addresses (host:port) of any full hosts of one fleet. They are seeds: the client learns the other
-	// hosts from them and keeps trying each of them for ever. Required.
+	// hosts from them and keeps trying each of them for ever. An address that begins with http:// or https://
+	// may leave out the port 80 or 443. Required.
 	Addrs []string
 	// Forward makes the client use only Addrs, and has those hosts forward what belongs elsewhere. Set Forward behind a
 	// load balancer. Without Forward, the client has its consumers forwarded only while it cannot reach a home.
@@ -184,17 +185,7 @@ func (o *Options) EnsureDefaults() {
 
 // Validate names every problem of the options at once.
 func (o *Options) Validate() error {
-	var errs []error
-	if len(o.Addrs) == 0 {
-		errs = append(errs, errors.New("no address: give at least one host:port of a full host"))
-	}
-	for _, a := range o.Addrs {
-		if err := checkAddr(a); err != nil {
-			errs = append(errs, err)
-		} else if scheme, _, ok := strings.Cut(a, "://"); ok && scheme != o.scheme() {
-			errs = append(errs, fmt.Errorf("address %q is not %s: TLS is on with Options.TLS, and only then", a, o.scheme()))
-		}
-	}
+	errs := []error{o.checkAddrs()}
 	// HTTP refuses to send such a header, which would look like a host that cannot be reached.
 	if strings.ContainsFunc(o.Token, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
 		errs = append(errs, errors.New("the Token has a line end or another control character: give only the token"))
@@ -216,9 +207,25 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
+func (o *Options) checkAddrs() error {
+	if len(o.Addrs) == 0 {
+		return errors.New("no address: give at least one host:port of a full host")
+	}
+	var errs []error
+	for _, a := range o.Addrs {
+		if err := checkAddr(a); err != nil {
+			errs = append(errs, err)
+		} else if scheme, _, ok := strings.Cut(a, "://"); ok && scheme != o.scheme() {
+			errs = append(errs,
+				fmt.Errorf("address %q is not %s: TLS is on with Options.TLS, and only then", a, o.scheme()))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 func checkAddr(a string) error {
 	host, port, err := net.SplitHostPort(normalAddr(a))
-	if err != nil || host == "" || port == "" {
+	if err != nil || host == "" || port == "" || strings.Contains(host+port, "/") {
 		return fmt.Errorf("address %q is not host:port", a)
 	}
 	return nil

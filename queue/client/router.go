@@ -58,8 +58,19 @@ func newRouter(seeds []string, clock Clock, pause func(int) time.Duration, hintP
 }
 
 func normalAddr(a string) string {
-	return strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(a), "http://"), "https://")
+	a = strings.TrimSpace(a)
+	scheme, rest, _ := strings.Cut(a, "://")
+	port := schemePorts[scheme]
+	if port == "" {
+		return a
+	}
+	if rest = strings.TrimSuffix(rest, "/"); !strings.Contains(rest, ":") || strings.HasSuffix(rest, "]") {
+		rest += port
+	}
+	return rest
 }
+
+var schemePorts = map[string]string{"http": ":80", "https": ":443"}
 
 func appendNew(list []string, a string) []string {
 	for _, x := range list {
