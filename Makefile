@@ -208,7 +208,8 @@ clients-check: ## lint and type-check the SDKs' side of test/clients (needs Node
 .PHONY: deploy-test
 deploy-test: release ## lint, install and run the release and docs/deploy; as root on Debian, with iproute2 and systemd
 	goreleaser check
-	shellcheck .ci/release $(addprefix docs/deploy/debian/,postinst prerm postrm)
+	shellcheck .ci/release $(addprefix docs/deploy/debian/,postinst prerm postrm) \
+		cmd/tierq/internal/fleetdir/*.sh $(addprefix test/deploy/testdata/,ssh sudo systemctl)
 	$(GO) mod download
 	$(GO) test -count=1 -parallel=4 -tags deploy ./test/deploy
 

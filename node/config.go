@@ -76,6 +76,8 @@ type Config struct {
 	Host uint64 `yaml:"host"`
 	// Data is the directory that holds everything of this host.
 	Data string `yaml:"data"`
+	// PathsFromFile makes LoadConfig resolve relative paths from the file's directory, not from the working directory.
+	PathsFromFile bool `yaml:"paths_from_file,omitempty"`
 	// Hosts lists the fleet.
 	Hosts []HostConfig `yaml:"hosts"`
 	// Listen is what this host binds, if not its addresses in Hosts.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
@@ -21,7 +22,7 @@ func CheckConfig(path string) (*Config, []yamlfile.Finding, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the configuration: %w", err)
 	}
-	f := readConfig(raw)
+	f := readConfig(raw, filepath.Dir(path))
 	if f.refused() {
 		return nil, f.Findings, nil
 	}

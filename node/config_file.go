@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,7 +24,7 @@ func LoadConfig(path string) (Config, error) {
 	if err != nil {
 		return Config{}, fmt.Errorf("read the configuration: %w", err)
 	}
-	c, err := ParseConfig(raw)
+	c, err := readConfig(raw, filepath.Dir(path)).result()
 	if err != nil {
 		return Config{}, fmt.Errorf("%s: %w", path, err)
 	}
@@ -33,8 +34,9 @@ func LoadConfig(path string) (Config, error) {
 // ParseConfig decodes and validates a host's YAML text of at most 1 MiB (docs/reference/config.md). Its errors name
 // key, line and fix. It fills in variables of the environment, and looks at the disk for paths with ~ or a variable.
 // Ambiguous text that the first release has read keeps its meaning, and is named by Config.Warnings.
-func ParseConfig(raw []byte) (Config, error) {
-	f := readConfig(raw)
+func ParseConfig(raw []byte) (Config, error) { return readConfig(raw, ".").result() }
+
+func (f *configFile) result() (Config, error) {
 	if !f.refused() {
 		return f.cfg, nil
 	}
@@ -47,10 +49,13 @@ type configFile struct {
 	cfg Config
 }
 
-func readConfig(raw []byte) *configFile {
+// readConfig reads the text of a file in dir.
+func readConfig(raw []byte, dir string) *configFile {
 	f := &configFile{}
 	f.File = configFormat.Decode(raw, &f.cfg)
-	f.readPaths()
+	if f.readPaths(); f.cfg.PathsFromFile {
+		f.cfg.resolvePaths(dir)
+	}
 	f.keepReleasedReadings()
 	if !f.refused() {
 		f.readChoices()

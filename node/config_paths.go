@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,6 +33,28 @@ func (f *configFile) readPaths() {
 	if f.cfg.Auth != nil {
 		f.readPath("auth.operator_token_file", &f.cfg.Auth.OperatorTokenFile, plainFile)
 		f.readIssuerPaths()
+	}
+}
+
+// resolvePaths makes all relative paths begin at dir.
+func (c *Config) resolvePaths(dir string) {
+	c.Data = cmp.Or(c.Data, defaultData)
+	paths := []*string{&c.Data}
+	for _, t := range []*TLSFiles{c.TLS, c.APITLS} {
+		if t != nil {
+			paths = append(paths, &t.Cert, &t.Key, &t.CA)
+		}
+	}
+	if c.Auth != nil {
+		paths = append(paths, &c.Auth.OperatorTokenFile)
+		for i, issuers := 0, c.Auth.issuerList(); i < len(issuers); i++ {
+			paths = append(paths, &issuers[i].JWKSFile, &issuers[i].CA, &issuers[i].TokenFile)
+		}
+	}
+	for _, path := range paths {
+		if *path != "" && !filepath.IsAbs(*path) {
+			*path = absolute(filepath.Join(dir, *path))
+		}
 	}
 }
 

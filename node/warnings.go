@@ -31,10 +31,18 @@ func (n *Node) handshakeWarnings() (warnings []*tierqv1.HostWarning) {
 	if n.peerCerts == nil {
 		return nil
 	}
+	var hosts []uint64
 	for _, h := range n.raft.Catalog().Hosts() {
-		if why := n.raft.Peers().FailedHandshake(h.ID); why != "" {
-			w := newWarning(doctor.WarningHandshake, fmt.Sprintf("it cannot call host %d: %s", h.ID, why))
-			w.OtherHost, warnings = h.ID, append(warnings, w)
+		hosts = append(hosts, h.ID)
+	}
+	for _, h := range n.cfg.Hosts { // The catalog lacks those that have not joined.
+		hosts = append(hosts, h.ID)
+	}
+	slices.Sort(hosts)
+	for _, id := range slices.Compact(hosts) {
+		if why := n.raft.Peers().FailedHandshake(id); why != "" {
+			w := newWarning(doctor.WarningHandshake, fmt.Sprintf("it cannot call host %d: %s", id, why))
+			w.OtherHost, warnings = id, append(warnings, w)
 		}
 	}
 	return warnings
@@ -85,7 +93,7 @@ func (s *setupWarnings) refresh() {
 	}
 	for _, w := range all {
 		if !slices.ContainsFunc(s.list(), func(old *tierqv1.HostWarning) bool { return old.Detail == w.Detail }) {
-			s.log.Warn("configuration: " + w.Detail)
+			s.log.Warn("configuration: "+w.Detail, zap.String("key", leadingKey.FindString(w.Detail)))
 		}
 	}
 	s.current.Store(&all)

@@ -94,7 +94,7 @@ func (a *app) rootCommand() *cobra.Command {
 
 // commands are the subcommands. Each needs a place in headings.
 var commands = []func(*app) *cobra.Command{
-	devCommand, serveCommand, witnessCommand, configCommand,
+	devCommand, initCommand, serveCommand, witnessCommand, configCommand,
 	queueCommand, groupCommand, sendCommand, receiveCommand, settleCommand, deadCommand, delayedCommand, browseCommand, lookupCommand,
 	messageCommand,
 	scheduleCommand, applyCommand, exportCommand,

@@ -146,7 +146,7 @@ var slowCancelRows = []cancelRow{
 // withoutCalls are the commands that call no host's API.
 var withoutCalls = []string{
 	"completion", "config", "dev", "errors", "help", "host join", "serve", "shard recover", "snapshot describe",
-	"snapshot list", "snapshot verify", "token generate", "version", "wal", "witness",
+	"init", "snapshot list", "snapshot verify", "token generate", "version", "wal", "witness",
 }
 
 func TestEveryCommandHasACancelRow(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// examineSetups takes each host's own warnings from a survey, which also reaches the witnesses. It needs an operator.
+// examineSetups takes each host's own warnings from a survey, which also reaches the witnesses. Only an operator
+// gets any.
 func (a *app) examineSetups(ctx context.Context, c *client.Client, d *examination) {
 	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
 	defer cancel()

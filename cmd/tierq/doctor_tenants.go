@@ -17,11 +17,11 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 	if err != nil {
 		return nil, err
 	}
+	a.examineSetups(ctx, c, d)
 	ctx, cancel := context.WithTimeout(ctx, a.tryFor(2*queuePatience))
 	defer cancel()
 	if l, err := c.ListHosts(ctx); err == nil {
 		d.Hosts(l)
-		a.examineSetups(ctx, c, d)
 	} else if !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
 		d.Stalled(func() { d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err) })
 	}

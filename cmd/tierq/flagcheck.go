@@ -43,7 +43,7 @@ func commandWords(c *cobra.Command) string {
 }
 
 func isHarmless(c *cobra.Command) bool {
-	return c.HasSubCommands() || slices.ContainsFunc(harmlessCommands, func(name string) bool {
+	return c.HasSubCommands() && commandWords(c) != "init" || slices.ContainsFunc(harmlessCommands, func(name string) bool {
 		return strings.HasPrefix(commandWords(c)+" ", name+" ")
 	})
 }

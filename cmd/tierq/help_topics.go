@@ -9,7 +9,7 @@ type heading struct{ title, commands string }
 var headings = []heading{
 	{"Messages", "send receive settle browse message dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
-	{"Run hosts", "dev serve witness config host rebalance replicate"},
+	{"Run hosts", "dev init serve witness config host rebalance replicate"},
 	{"Monitor, back up and repair", "status doctor events trail snapshot leader shard wal bench"},
 	{"About tierq", "help errors completion version"},
 }
@@ -134,6 +134,14 @@ tierq token create acme --role admin --expires 90d`,
 	"dev": `
 tierq dev
 tierq dev --dir /tmp/tierq --api 127.0.0.1:8188 --admin 127.0.0.1:8191`,
+	"init": `
+tierq init --full q1.example,q2.example --witness q3.example
+tierq init --full q1,q2,q3 --san queues.example      # behind a load balancer
+tierq init --full localhost,localhost --witness localhost   # to try it here`,
+	"init add": `
+tierq init add --full q4.example`,
+	"init renew": `
+tierq init renew`,
 	"serve": `
 tierq serve --single --data /var/lib/tierq
 tierq serve --config host1.yaml`,

@@ -80,6 +80,11 @@ func similarCommands(c *cobra.Command, word string) []string {
 
 // similar returns the names that begin with word or are nearest to it. It borrows cobra's search for commands.
 func similar(word string, names []string) []string {
+	for i := range len(word) - 1 { // cobra counts two swapped letters as two edits.
+		if swapped := word[:i] + word[i+1:i+2] + word[i:i+1] + word[i+2:]; slices.Contains(names, swapped) {
+			return []string{swapped}
+		}
+	}
 	search := &cobra.Command{}
 	for _, name := range names {
 		search.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})

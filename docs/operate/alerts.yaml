@@ -165,13 +165,19 @@ groups:
         expr: min by (instance, use) (tierq_certificate_expiry_seconds) < 1209600
         labels: {severity: warn}
         annotations:
-          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}."
           runbook_url: docs/operate/runbook.md#rb-10
       - alert: TierQDiskLow
         expr: tierq_disk_low == 1
         labels: {severity: page}
         annotations:
           summary: "The data disk of {{ $labels.instance }} is nearly full: publishes are refused."
+          runbook_url: docs/operate/runbook.md#rb-5
+      - alert: TierQInodesLow
+        expr: tierq_disk_free_inodes_ratio < 0.1
+        labels: {severity: warn}
+        annotations:
+          summary: "Only {{ $value | humanizePercentage }} of the inodes on the data disk of {{ $labels.instance }} are free."
           runbook_url: docs/operate/runbook.md#rb-5
       # This rule sees only writes that have ended. TierQHostStalled sees a write that hangs.
       - alert: TierQSlowDisk

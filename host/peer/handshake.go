@@ -46,7 +46,11 @@ func explainHandshake(err error) string {
 
 // FailedHandshake says why TLS with a host has failed just now, or returns "".
 func (p *Peers) FailedHandshake(hostID uint64) string {
-	if f := p.pool(hostID).handshake.Load(); f != nil && time.Since(f.at) < handshakeMemory {
+	found, called := p.pools.Load(poolKey{hostID: hostID})
+	if !called {
+		return ""
+	}
+	if f := found.(*pool).handshake.Load(); f != nil && time.Since(f.at) < handshakeMemory {
 		return f.text
 	}
 	return ""

@@ -91,6 +91,8 @@ func (e *Examination) catalogLeader(s subject, st *tierqv1.FleetStatusResponse) 
 	e.catalogStall = f.names.cause
 	silent := e.silent
 	switch f.Detail = "the catalog has no leader"; {
+	case len(st.Hosts) == 0:
+		f.Detail = "the fleet has not formed yet: start all of its full hosts; each host's log says whom it waits for"
 	case len(st.UnjoinedHosts) > 0 && len(silent) > 0:
 		f.Detail += fmt.Sprintf(": bring back %s. A host that has not joined yet (%s) has no vote, even if it runs",
 			HostNames(silent), HostNames(st.UnjoinedHosts))

@@ -397,8 +397,8 @@ var problems = [problemCount]description{
 		check: "certificates", result: Fail,
 		one:  "{it} fails the TLS handshake with another host",
 		many: "{n} hosts fail the TLS handshake with other hosts",
-		remedy: "Both hosts are running. Run `tierq config check` on the file of each, and replace the certificate " +
-			"or CA that is wrong; see RB-10 of the runbook.",
+		remedy: "Both hosts are running. Run `tierq config check " + advice.HostFile + "` on each, and replace the " +
+			"certificate or CA that is wrong; see RB-10 of the runbook.",
 	},
 	certificateExpiring: {
 		check: "certificates", result: Warn,
@@ -411,8 +411,8 @@ var problems = [problemCount]description{
 		check: "config", result: Warn,
 		one:  "the configuration of {it} may not do what you intend",
 		many: "the configurations of {n} hosts may not do what you intend",
-		remedy: "Correct the host's files until `tierq config check` passes. If you have changed the configuration " +
-			"file, restart the host.",
+		remedy: "Correct the host's files until `tierq config check " + advice.HostFile + "` passes. If you have " +
+			"changed that file, restart the host.",
 	},
 	inodesScarce: {
 		check: "inodes", result: Warn,

@@ -32,6 +32,12 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 	for _, h := range status.Hosts {
 		out.Hosts = append(out.Hosts, s.hostStats(h, sc))
 	}
+	if sc.operator && len(status.Hosts) == 0 { // The fleet has not formed, and this host's warnings may say why.
+		out.Hosts = []*tierqv1.HostStats{{
+			Host: &tierqv1.Host{Id: status.Host, Role: "full", Alive: true, Self: true}, Reported: true,
+			Reading: m.host.reading(status),
+		}}
+	}
 	if sc.operator {
 		l := s.members()
 		out.Moves, out.RepairAfterMs, out.Repairs = l.Moves[:min(len(l.Moves), maxMoves)], l.RepairAfterMs, l.Repairs

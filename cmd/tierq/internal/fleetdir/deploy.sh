@@ -1,0 +1,79 @@
+#!/bin/sh
+# Copies each host's folder to its machine over SSH, and runs the folder's script `install` there as root.
+#
+# usage: deploy [--package FILE.deb] [--certificates] [HOST...]
+#
+#   --package FILE   first install this Debian package
+#   --certificates   replace only host.pem and ca.pem, after `tierq init renew`
+#   HOST             a folder in hosts/; the default is all of them
+#
+# The SSH user must be root, or may use sudo without a password. Set the user in ~/.ssh/config, or set TIERQ_SSH to a
+# command such as "ssh -l admin". A running host is never restarted.
+set -eu
+
+fail() {
+	echo "deploy: $*" >&2
+	exit 2
+}
+
+hosts=$(dirname "$0")/hosts package='' options=''
+while [ $# -gt 0 ]; do
+	case $1 in
+	--package)
+		[ -f "${2:-}" ] || fail "--package: \"${2:-}\" is not a file: name the .deb of TierQ"
+		package=$2
+		shift
+		;;
+	--certificates) options=$1 ;;
+	-h | --help) exec sed -n '2,11s/^# \{0,1\}//p' "$0" ;;
+	-*) fail "unknown option $1: see $0 --help" ;;
+	*) break ;;
+	esac
+	shift
+done
+named=$#
+[ $# -gt 0 ] || set -- "$hosts"/*/
+for host; do
+	[ -f "$hosts/$(basename -- "$host")/host.yaml" ] || fail "$host has no folder in $hosts"
+done
+
+staged=$(mktemp -d)
+trap 'rm -rf "$staged"' EXIT
+failed=
+for host; do
+	host=$(basename -- "$host")
+	echo "== $host"
+	cp -R "$hosts/$host" "$staged/$host"
+	[ -z "$package" ] || cp "$package" "$staged/$host/tierq.deb"
+	# shellcheck disable=SC2016 # The other machine expands these variables.
+	if COPYFILE_DISABLE=1 tar -C "$staged/$host" -cf - . | ${TIERQ_SSH:-ssh} "$host" 'sh -ec '\''
+		dir=$(mktemp -d)
+		trap "rm -rf $dir" EXIT
+		mkdir -m 700 "$dir/host"
+		tar -C "$dir/host" -xof -
+		[ "$(id -u)" = 0 ] || sudo="sudo -n"
+		${sudo:-} sh "$dir/host/install" '"$options"\'; then
+		rm -f "$hosts/$host/join.token" # It is valid only once.
+	else
+		failed="$failed $host"
+	fi
+done
+[ -z "$failed" ] || {
+	echo "deploy: these hosts have failed, so fix the cause above and deploy them again:$failed" >&2
+	exit 1
+}
+
+# A new fleet forms only when all of its hosts run.
+[ "$named" = 0 ] && [ -z "$options" ] && command -v tierq >/dev/null || exit 0
+# shellcheck source=/dev/null
+. "$hosts/../operator/env"
+deadline=$(($(date +%s) + 120))
+until why=$(tierq queue list 2>&1); do
+	if [ "$(date +%s)" -ge "$deadline" ]; then
+		echo "$why" >&2
+		echo "deploy: the fleet is not ready: check the firewalls, and run journalctl -u tierq on each machine" >&2
+		exit 1
+	fi
+	sleep 1
+done
+echo "The fleet is ready."
