@@ -39,8 +39,7 @@ func (n *Node) watchCerts() {
 	var tasks sync.WaitGroup
 	n.watching = func() { cancel(); tasks.Wait() }
 	tasks.Go(func() { n.watchOperatorToken(ctx) })
-	issuers := n.openLogin()
-	tasks.Go(func() { issuers.Run(ctx) })
+	n.openLogin(ctx, &tasks)
 	if n.cfg.Auth != nil || n.peerCerts != nil || n.apiCerts != nil {
 		tasks.Go(func() { n.setup.watch(ctx) })
 	}

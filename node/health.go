@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -17,7 +18,7 @@ func canServe(n *Node) bool {
 	if n.healthy() != nil || n.raft.AwaitReady(ctx) != nil || n.raft.Clock().Skewed() || len(n.arrival.Behind()) > 0 {
 		return false
 	}
-	if !n.member.Works(n.id) || hasSlowLinks(n) {
+	if !n.member.Works(n.id) || hasSlowLinks(n) || n.logins.BetterElsewhere() {
 		return false
 	}
 	select {
@@ -55,6 +56,9 @@ func (n *Node) arrived() error {
 	}
 	if replicas, done := n.arrival.Cold(); !done {
 		return fmt.Errorf("the host compares its cold replicas, and %d wait for their turn to catch up", replicas)
+	}
+	if n.logins.BetterElsewhere() {
+		return errors.New("the host has not got the keys of an OIDC issuer: the event issuer-down has the cause")
 	}
 	return nil
 }

@@ -2,15 +2,20 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/doctor"
+	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/login"
 	"github.com/tierq/tierq/node/yamlfile"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -25,6 +30,8 @@ type IssuerConfig struct {
 	// Issuer must equal a token's iss, and Audience must be in its aud.
 	Issuer   string `yaml:"issuer"`
 	Audience string `yaml:"audience"`
+	// AudienceClaim stands in for aud in tokens that have none, such as client_id for Amazon Cognito.
+	AudienceClaim string `yaml:"audience_claim,omitempty"`
 	// JWKSURL or JWKSFile has the issuer's keys. Without both, the keys are found by OpenID discovery at Issuer.
 	JWKSURL  string `yaml:"jwks_url,omitempty"`
 	JWKSFile string `yaml:"jwks_file,omitempty"`
@@ -34,6 +41,8 @@ type IssuerConfig struct {
 	TokenFile string `yaml:"token_file,omitempty"`
 	// Rules give rights. The first matching rule chooses the tenant, and all matching rules of that tenant add up.
 	Rules []IssuerRule `yaml:"rules"`
+	// ChooseTenant lets a call name any tenant of the token's matching rules, in place of the first.
+	ChooseTenant bool `yaml:"choose_tenant,omitempty"`
 }
 
 // IssuerRule gives rights to the tokens whose claim has a value.
@@ -65,7 +74,9 @@ func (a *AuthConfig) checkedIssuers() (out []login.Issuer, problems []error) {
 		problems = append(problems, errors.New("auth.issuers: set auth.required, or every caller is an operator"))
 	}
 	for i, c := range list {
-		issuer, wrong := login.Issuer{Source: c.source(), Audience: c.Audience}, c.problems()
+		issuer, wrong := login.Issuer{
+			Source: c.source(), Audience: c.Audience, AudienceClaim: c.AudienceClaim, ChooseTenant: c.ChooseTenant,
+		}, c.problems()
 		same := func(o login.Issuer) bool { return o.Name == c.Issuer && o.Audience == c.Audience }
 		if slices.ContainsFunc(out, same) {
 			wrong = append(wrong, errors.New("issuer: listed twice with this audience: join the rules"))
@@ -92,6 +103,9 @@ func (c IssuerConfig) problems() []error {
 	problems := []error{
 		cmp.Or(needText("issuer", c.Issuer, "the iss of the tokens"), c.sourceProblem()),
 		needText("audience", c.Audience, "the aud of the tokens, such as tierq"),
+	}
+	if c.AudienceClaim != "" {
+		problems = append(problems, needText("audience_claim", c.AudienceClaim, "a claim, such as client_id"))
 	}
 	if len(c.Rules) == 0 || len(c.Rules) > maxIssuerRules {
 		problems = append(problems, fmt.Errorf("rules: list 1 to %d rules like "+
@@ -158,6 +172,24 @@ func checkTenantKey(name string) error {
 	return nil
 }
 
+// ruleWarnings names each issuer's first rule for operators that an earlier rule can hide.
+func (a *AuthConfig) ruleWarnings() (warnings []string) {
+	for i, c := range a.issuerList() {
+		var earlier []login.Rule
+		for j, r := range c.Rules[:min(len(c.Rules), maxIssuerRules)] {
+			rule, _ := r.checked() // Validate refuses the problems.
+			if k := slices.IndexFunc(earlier, func(e login.Rule) bool { return e.Hides(rule) }); k >= 0 {
+				warnings = append(warnings, fmt.Sprintf("auth.issuers[%d].rules[%d]: a caller who also matches "+
+					"rules[%d] gets the tenant %s, and is no operator: move this rule to the top",
+					i, j, k, earlier[k].Tenant))
+				break
+			}
+			earlier = append(earlier, rule)
+		}
+	}
+	return warnings
+}
+
 func (f *configFile) readIssuerPaths() {
 	list := f.cfg.Auth.issuerList()
 	for i := range list {
@@ -177,16 +209,31 @@ func (f *configFile) checkIssuerFiles() {
 	}
 }
 
-// openLogin gives the door the issuers. A witness has no door, and calls no issuer.
-func (n *Node) openLogin() *login.Verifier {
+// openLogin gives the door the issuers, and follows their keys until ctx ends. A witness has no door, and calls no
+// issuer.
+func (n *Node) openLogin(ctx context.Context, tasks *sync.WaitGroup) {
 	issuers, _ := n.cfg.Auth.checkedIssuers() // Validate has refused the problems.
 	if n.cfg.Self().Role != RoleFull {
 		issuers = nil
 	}
-	v := login.New(issuers, n.log)
-	n.registry.MustRegister(v)
+	n.issuers = login.New(issuers, n.log)
+	n.logins = fleet.NewLogins(n.member, n.issuers.LacksKeys)
+	n.registry.MustRegister(n.issuers)
+	tasks.Go(func() { n.issuers.Run(ctx, n.raft.IssuerFile()) })
 	if len(issuers) > 0 {
-		n.access.Login = v.Login
+		n.access.Login = n.issuers.Login
+		tasks.Go(func() { n.logins.Run(ctx) })
 	}
-	return v
+}
+
+var issuerWarningKinds = map[login.Trouble]string{
+	login.NoKeys: doctor.WarningIssuerNoKeys, login.StaleKeys: doctor.WarningIssuerStale,
+	login.NoUsableKey: doctor.WarningIssuerUnusable,
+}
+
+func issuerWarnings(v *login.Verifier) (warnings []*tierqv1.HostWarning) {
+	for _, p := range v.Problems() {
+		warnings = append(warnings, newWarning(issuerWarningKinds[p.Trouble], p.Detail))
+	}
+	return warnings
 }

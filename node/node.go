@@ -29,6 +29,7 @@ import (
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/login"
 	"github.com/tierq/tierq/node/internal/monitor"
 	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/openfiles"
@@ -76,6 +77,9 @@ type Node struct {
 
 	moveTasks *movetask.Tasks // nil on a witness host
 	access    *fleet.Access
+	issuers   *login.Verifier
+	logins    *fleet.Logins
+	acts      *trail.Recorder // nil on a witness host
 	quotas    *fleet.Quotas
 	audit     *swarm.Auditor // nil on a witness host
 	fetch     *exchange
@@ -175,6 +179,9 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.watchCerts()
 	n.openAudit()
 	n.fetch.serve()
+	if ls.API != nil {
+		n.acts = n.newTrail()
+	}
 	n.openMonitor()
 	n.serve(ls)
 	n.raft.Start()
@@ -274,11 +281,10 @@ func (n *Node) serve(ls Listeners) {
 		n.probes.collector.Add("quotas", n.quotas)
 		n.probes.collector.Add("tenants", totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
-		acts := n.newTrail()
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
-			Messages: find, Trail: acts, Hold: n.member.HoldLetters,
+			Messages: find, Trail: n.acts, Hold: n.member.HoldLetters,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
@@ -289,7 +295,7 @@ func (n *Node) serve(ls Listeners) {
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")
 		backend.ensure, n.quotas.HasGroup = public.EnsureDefaultGroup, public.HasGroup
-		n.access.Trail, n.recording = acts, acts.Start(publishBy(public))
+		n.access.Trail, n.recording = n.acts, n.acts.Start(publishBy(public))
 		mux := http.NewServeMux()
 		public.Mount(mux)
 		reflection.Mount(mux)
@@ -310,7 +316,9 @@ func (n *Node) serve(ls Listeners) {
 			n.api.Handler = console.Front(n.api.Handler)
 		}
 		n.api.Handler = sqsFront(n, public, publicGate, count, n.api.Handler)
-		n.api.Handler = n.health.Front(n.probes.serving(func() bool { return canServe(n) }), n.api.Handler)
+		serving := n.probes.serving(func() bool { return canServe(n) })
+		n.logins.Mount(func() bool { return !n.health.Stopping() && serving() })
+		n.api.Handler = n.health.Front(serving, n.api.Handler)
 		n.lean = offerLean(n.api)
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/node/internal/trail"
@@ -66,6 +67,17 @@ func (n *Node) newTrail() *trail.Recorder {
 		o.AwaitFleet = n.member.AwaitFounders
 	}
 	return trail.New(o)
+}
+
+// trailWarnings takes nil for a witness.
+func trailWarnings(r *trail.Recorder) []*tierqv1.HostWarning {
+	if r == nil {
+		return nil
+	}
+	if why := r.Stalled(); why != "" {
+		return []*tierqv1.HostWarning{newWarning(doctor.WarningAuditLog, why)}
+	}
+	return nil
 }
 
 func publishBy(public *api.Server) trail.Publish {

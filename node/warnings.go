@@ -23,7 +23,8 @@ const maxWarnings = 50
 // warnings lists what only this host can see, for `tierq doctor` and the console. It takes no lock that a write
 // holds. A new kind needs a row in package doctor.
 func (n *Node) warnings() []*tierqv1.HostWarning {
-	all := slices.Concat(n.handshakeWarnings(), inodeWarnings(n.raft.DiskReading()), n.setup.list())
+	all := slices.Concat(n.handshakeWarnings(), inodeWarnings(n.raft.DiskReading()), n.setup.list(),
+		trailWarnings(n.acts), issuerWarnings(n.issuers))
 	return all[:min(len(all), maxWarnings)]
 }
 

@@ -163,12 +163,11 @@ func bearerToken(r *http.Request) (string, bool) {
 
 // authorize returns as much of the caller as is known, also beside a refusal.
 func (d Door) authorize(r *http.Request) (Bearer, *code.Error) {
-	token, ok := bearerToken(r)
-	if !ok {
+	if _, ok := bearerToken(r); !ok {
 		return Bearer{}, code.New(code.NotAuthenticated, "this fleet requires a token: send it as `Authorization: "+
 			"Bearer TOKEN`, or give it to tierq with --token-file or TIERQ_TOKEN")
 	}
-	caller, refused := d.identify(r.Context(), token, func() *code.Error {
+	caller, refused := d.identify(r.Context(), r, func() *code.Error {
 		return code.New(code.AuthFailed, "the token is unknown or was revoked: an operator makes another "+
 			"one with %s", advice.NewToken("TENANT", roleFor(r)))
 	})

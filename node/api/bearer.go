@@ -10,6 +10,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
+// ownTokenPrefix begins each token that a fleet makes.
+const ownTokenPrefix = "tierq-"
+
 // Bearer is a Caller with the terms of its token.
 type Bearer struct {
 	Caller
@@ -38,7 +41,8 @@ func (b Bearer) Rights(r *http.Request) Rights {
 }
 
 // Login finds who bears a JWT, or says why the JWT is refused. Beside a refusal, the Bearer has an Identity if the
-// signature was good. Login may wait for an issuer's keys until ctx ends. The text must not be logged.
+// signature was good. Login may wait for an issuer's keys until ctx ends. The text must not be logged. The
+// tenant of ctx is the one that the call names, unchecked.
 type Login func(ctx context.Context, jwt string) (Bearer, *code.Error)
 
 func (d Door) wantsTokens() bool { return d.Tokens != nil || d.Bearers != nil }
@@ -51,18 +55,22 @@ func (d Door) ownToken(token string) (Bearer, bool) {
 	return Bearer{Caller: caller}, ok
 }
 
-// identify finds who bears a token. unknown words the refusal of a token that the fleet does not have.
-func (d Door) identify(ctx context.Context, token string, unknown func() *code.Error) (Bearer, *code.Error) {
+// identify finds who bears r's token. unknown words the refusal of a token that the fleet does not have.
+func (d Door) identify(ctx context.Context, r *http.Request, unknown func() *code.Error) (Bearer, *code.Error) {
+	token, _ := bearerToken(r)
 	if caller, ok := d.ownToken(token); ok {
 		return caller, caller.Expired(time.Now())
 	}
-	switch {
-	case strings.Count(token, ".") != 2:
+	switch isJWT := strings.Count(token, ".") == 2; {
+	case !isJWT && d.Login != nil && !strings.HasPrefix(strings.TrimSpace(token), ownTokenPrefix):
+		return Bearer{}, code.New(code.AuthFailed, "the token is neither a signed JWT nor a token of this fleet: if "+
+			"it is an issuer's opaque or encrypted token, ask the issuer for a JWT access token")
+	case !isJWT:
 		return Bearer{}, unknown()
 	case d.Login == nil:
 		return Bearer{}, code.New(code.AuthFailed,
 			"the token is a JWT, and this host has no issuer: an operator adds the issuer to auth.issuers")
 	}
-	caller, refused := d.Login(ctx, strings.TrimSpace(token))
+	caller, refused := d.Login(WithTenant(ctx, r.Header.Get(tenantHeader)), strings.TrimSpace(token))
 	return caller, cmp.Or(refused, caller.Expired(time.Now()))
 }

@@ -106,10 +106,9 @@ func (d Door) knownOrDefault(ctx context.Context) context.Context {
 // recheck returns why a call may not go on, or nil.
 func (d Door) recheck(r *http.Request, tenant string, id uint64) (refusal *code.Error) {
 	if d.wantsTokens() {
-		token, _ := bearerToken(r)
 		atOnce, cancel := context.WithCancel(context.Background())
 		cancel()
-		_, refusal = d.identify(atOnce, token, func() *code.Error {
+		_, refusal = d.identify(atOnce, r, func() *code.Error {
 			return code.New(code.AuthFailed, "the token was revoked: an operator makes another one with %s",
 				advice.NewToken(tenant, roleFor(r)))
 		})

@@ -49,6 +49,8 @@ type Identity struct {
 	// Issuer and Subject are the claims iss and sub of a JWT.
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
+	// SubjectClaim is the claim that Subject comes from, if the JWT has no sub.
+	SubjectClaim string `json:"subject_claim,omitempty"`
 	// OperatorFile is true for the token of auth.operator_token_file.
 	OperatorFile bool `json:"operator_file,omitempty"`
 }

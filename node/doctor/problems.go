@@ -31,6 +31,9 @@ const (
 	inFlightMiscounted
 	inFlightOverLimit
 	retryingMiscounted
+	issuerKeysMissing
+	issuerKeysUnusable
+	auditLogStalled
 	hostSilent
 	hostUnheard
 	hostUnjoined
@@ -52,6 +55,7 @@ const (
 	configDoubtful
 	certificateExpiring
 	inodesScarce
+	issuerKeysStale
 	unknownWarning
 	connectionsScarce
 	fileLimitLow
@@ -406,6 +410,34 @@ var problems = [problemCount]description{
 		many: "certificates of {n} hosts expire soon",
 		remedy: "Renew the certificate, with `tierq init renew` or with your own CA. No restart is needed; see RB-10 " +
 			"of the runbook.",
+	},
+	issuerKeysMissing: {
+		check: "issuers", result: Fail,
+		one:  "{it} has no keys of an OIDC issuer",
+		many: "{n} hosts have no keys of an OIDC issuer",
+		remedy: "That issuer's JWTs get UNAVAILABLE there, while TierQ's own tokens work. Fix the issuer, the network " +
+			"path to it, or the host's `ca`. Restart no other host until then.",
+	},
+	issuerKeysUnusable: {
+		check: "issuers", result: Fail,
+		one:  "an OIDC issuer lists no key that {it} can use",
+		many: "an OIDC issuer lists no key that {n} hosts can use",
+		remedy: "Let the issuer publish a public RSA, ECDSA or Ed25519 key for signatures. If you have withdrawn its " +
+			"keys for good, remove the issuer from `auth.issuers`.",
+	},
+	issuerKeysStale: {
+		check: "issuers", result: Warn,
+		one:  "{it} cannot refresh the keys of an OIDC issuer",
+		many: "{n} hosts cannot refresh the keys of an OIDC issuer",
+		remedy: "JWTs still work, but new and withdrawn keys go unnoticed. Fix the issuer, the network path to it, or " +
+			"the host's `ca`.",
+	},
+	auditLogStalled: {
+		check: "audit-log", result: Fail,
+		one:  "{it} cannot write the audit log",
+		many: "{n} hosts cannot write the audit log",
+		remedy: "The records wait in memory, so do not restart the host. Fix the audit log's queue with the token of " +
+			"`auth.operator_token_file`; see RB-22 of the runbook.",
 	},
 	configDoubtful: {
 		check: "config", result: Warn,

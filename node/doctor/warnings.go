@@ -14,6 +14,10 @@ const (
 	WarningCertificateExpired  = "certificate-expired"
 	WarningHandshake           = "handshake"
 	WarningInodes              = "inodes"
+	WarningIssuerNoKeys        = "issuer-no-keys"
+	WarningIssuerStale         = "issuer-stale"
+	WarningIssuerUnusable      = "issuer-unusable"
+	WarningAuditLog            = "audit-log-stalled"
 )
 
 var warningProblems = map[string]problem{
@@ -22,6 +26,10 @@ var warningProblems = map[string]problem{
 	WarningCertificateExpired:  certificateExpired,
 	WarningHandshake:           handshakeFails,
 	WarningInodes:              inodesScarce,
+	WarningIssuerNoKeys:        issuerKeysMissing,
+	WarningIssuerStale:         issuerKeysStale,
+	WarningIssuerUnusable:      issuerKeysUnusable,
+	WarningAuditLog:            auditLogStalled,
 }
 
 // Warnings takes what a host has found wrong with its own setup. Call it after Fleet, and before the checks of queues.

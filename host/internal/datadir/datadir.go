@@ -18,6 +18,7 @@ const (
 	EvidenceDir  = "evidence"      // entries that could not be applied
 	CatalogFile  = "catalog.copy"  // the catalog as this host last saw it
 	IdentityFile = "identity.json" // whose data the directory holds
+	IssuerFile   = "issuers.json"  // the last keys of the OIDC issuers
 	LineageFile  = "lineage.json"  // the runs of this host, and the points of the other hosts
 	ReserveFile  = "reserve"       // holds room for a start on a full disk
 	SuspectFile  = "wal.suspect"   // the running log has met damage, so the next start verifies the whole log

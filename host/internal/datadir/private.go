@@ -42,7 +42,7 @@ func makePrivate(dir string) error {
 func ownEntry(name string) bool {
 	switch strings.TrimSuffix(name, ".next") {
 	case LockFile, IdentityFile, placeFile, journalFile, CatalogFile, crashFile, lastCrashFile, ReserveFile,
-		RaftDir, LogDir, StoreDir, EvidenceDir, LineageFile, SuspectFile:
+		RaftDir, LogDir, StoreDir, EvidenceDir, LineageFile, SuspectFile, IssuerFile:
 		return true
 	}
 	return strings.HasPrefix(name, StoreDir+".damaged-")

@@ -29,6 +29,9 @@ type State struct{ stopping atomic.Bool }
 // Stop makes every later check fail.
 func (s *State) Stop() { s.stopping.Store(true) }
 
+// Stopping reports whether Stop was called.
+func (s *State) Stopping() bool { return s.stopping.Load() }
+
 // Front answers checks, and passes all other requests to next. serving must not block.
 func (s *State) Front(serving func() bool, next http.Handler) http.Handler {
 	c := checker(func() bool { return !s.stopping.Load() && serving() })

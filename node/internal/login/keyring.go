@@ -27,6 +27,9 @@ type keyRing struct {
 	every  time.Duration
 	log    *zap.Logger
 	wanted chan struct{}
+	// store keeps the keys under storedAs. It is nil for a jwks_file, and is set before follow.
+	store    *keyStore
+	storedAs string
 
 	// keys stays the same pointer while the keys stay the same.
 	keys    atomic.Pointer[keySet]
@@ -36,7 +39,7 @@ type keyRing struct {
 	pending chan struct{} // closed at the end of the fetch that is asked for or under way; nil without a fetch
 	asked   time.Time     // when a token last caused a fetch
 	read    time.Time     // when the last good fetch began
-	failing bool
+	failure error         // of the last fetch
 }
 
 func newKeyRing(source func(context.Context) (string, error), every time.Duration, log *zap.Logger) *keyRing {
@@ -49,11 +52,11 @@ func newKeyRing(source func(context.Context) (string, error), every time.Duratio
 // No call waits for an issuer that is known to be down.
 func (r *keyRing) refresh(ctx context.Context) time.Time {
 	r.mu.Lock()
-	if r.pending == nil && !r.failing && time.Since(r.asked) >= fetchPause {
+	if r.pending == nil && r.failure == nil && time.Since(r.asked) >= fetchPause {
 		r.pending, r.asked = make(chan struct{}), time.Now()
 		r.wanted <- struct{}{}
 	}
-	pending, failing := r.pending, r.failing
+	pending, failing := r.pending, r.failure != nil
 	r.mu.Unlock()
 	if pending != nil && !failing {
 		select {
@@ -66,10 +69,19 @@ func (r *keyRing) refresh(ctx context.Context) time.Time {
 	return read
 }
 
-func (r *keyRing) state() (read time.Time, failing bool) {
+func (r *keyRing) state() (read time.Time, failure error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.read, r.failing
+	return r.read, r.failure
+}
+
+// current returns the keys in force, or nil.
+func (r *keyRing) current() *keySet {
+	keys := r.keys.Load()
+	if keys != nil && !keys.expires.IsZero() && !time.Now().Before(keys.expires) {
+		return nil
+	}
+	return keys
 }
 
 func (r *keyRing) follow(ctx context.Context) {
@@ -80,8 +92,15 @@ func (r *keyRing) follow(ctx context.Context) {
 		if err != nil {
 			pause = fetchPause
 		}
+		// Stored keys are used only once a fetch has failed, because the issuer may have withdrawn them.
+		if err != nil && r.store != nil && r.keys.Load() == nil {
+			r.keys.Store(r.store.load(r.storedAs))
+		}
 		if ctx.Err() == nil {
 			r.endFetch(began, err)
+		}
+		if err == nil && r.store != nil {
+			r.store.save(r.storedAs, r.keys.Load(), began)
 		}
 		select {
 		case <-time.After(pause):
@@ -109,7 +128,7 @@ func (r *keyRing) fetch(ctx context.Context) error {
 	defer cancel()
 	text, err := r.source(ctx)
 	old := r.keys.Load()
-	if err != nil || old != nil && old.text == text {
+	if err != nil || old != nil && old.expires.IsZero() && old.text == text {
 		return err
 	}
 	keys, err := parseKeys(text)
@@ -142,14 +161,14 @@ func (r *keyRing) endFetch(began time.Time, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case err != nil && !r.failing:
+	case err != nil && r.failure == nil:
 		r.log.Warn("an issuer's keys cannot be read: the last keys stay in force", event.Is("issuer-down"),
-			zap.Bool("has_keys", !r.read.IsZero()), zap.Error(err))
-	case err == nil && r.failing:
+			zap.Bool("has_keys", r.current() != nil), zap.Error(err))
+	case err == nil && r.failure != nil:
 		r.log.Info("an issuer's keys were read again", event.Is("issuer-up"))
 	}
 	r.fetches.Add(1)
-	if r.failing = err != nil; !r.failing {
+	if r.failure = err; err == nil {
 		r.read = began
 	}
 	close(r.pending)

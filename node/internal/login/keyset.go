@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 )
@@ -27,6 +28,8 @@ type keySet struct {
 	skipped []skippedKey
 	// former are the keys of the set before this one.
 	former []jose.JSONWebKey
+	// expires is zero unless the keys come from the keyStore.
+	expires time.Time
 }
 
 // skippedKey is an entry of a JWKS that verifies no signature.

@@ -39,7 +39,7 @@ func verifierOf(s Source) *Verifier {
 
 func run(t testing.TB, v *Verifier) *Verifier {
 	var running sync.WaitGroup
-	running.Go(func() { v.Run(t.Context()) })
+	running.Go(func() { v.Run(t.Context(), &memoryFile{}) })
 	t.Cleanup(running.Wait)
 	return v
 }
@@ -284,7 +284,7 @@ func TestRules(t *testing.T) {
 	} {
 		var c claimSet
 		require.NoError(t, json.Unmarshal([]byte(text), &c))
-		b := bearerBy(rules, c)
+		b := bearerBy(rules, c, "")
 		require.Equal(t, want, fmt.Sprintf("%s %d %s", b.Tenant, b.Roles, b.Grants), text)
 	}
 }

@@ -19,7 +19,7 @@ func (v *Verifier) Describe(out chan<- *prometheus.Desc) {
 func (v *Verifier) Collect(out chan<- prometheus.Metric) {
 	for _, i := range v.issuers {
 		up, fetches := 0.0, float64(i.ring.fetches.Load())
-		if read, failing := i.ring.state(); !failing && !read.IsZero() {
+		if read, failure := i.ring.state(); failure == nil && !read.IsZero() {
 			up = 1
 		}
 		out <- prometheus.MustNewConstMetric(issuerUp, prometheus.GaugeValue, up, i.Name, i.Audience)

@@ -1,9 +1,6 @@
 package login
 
 import (
-	"bytes"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -20,8 +17,10 @@ type Rule struct {
 	Grants       api.Grants
 }
 
-// bearerBy adds up the matching rules of the first matching rule's tenant. Without a match the bearer has no role.
-func bearerBy(rules []Rule, claims claimSet) (b api.Bearer) {
+// bearerBy adds up the matching rules of a tenant; "" is the first matching rule's tenant. Without a match the bearer has
+// no role.
+func bearerBy(rules []Rule, claims claimSet, tenant string) (b api.Bearer) {
+	b.Tenant = tenant
 	for _, r := range rules {
 		if (b.Tenant == "" || b.Tenant == r.Tenant) && r.matches(claims) {
 			b.Tenant, b.Roles, b.Grants = r.Tenant, b.Roles|r.Roles, b.Grants.Join(r.Grants)
@@ -39,53 +38,25 @@ func bearerBy(rules []Rule, claims claimSet) (b api.Bearer) {
 }
 
 func (r Rule) matches(claims claimSet) bool {
-	// Many issuers let a user enter any address.
-	if r.Claim == "email" && slices.Contains(claims.values("email_verified"), "false") {
+	if r.Claim == "email" && claims.emailIsUnverified() {
 		return false
 	}
+	return slices.ContainsFunc(claims.values(r.Claim), r.accepts)
+}
+
+func (r Rule) accepts(value string) bool {
 	prefix, isPrefix := strings.CutSuffix(r.Value, "*")
-	return slices.ContainsFunc(claims.values(r.Claim), func(value string) bool {
-		return value == r.Value || isPrefix && strings.HasPrefix(value, prefix)
-	})
+	return value == r.Value || isPrefix && strings.HasPrefix(value, prefix)
 }
 
-type claimSet map[string]any
+// singleValued holds claims that have one value, so that two rules on such a claim may exclude each other.
+var singleValued = append([]string{"oid", "tid"}, callerClaims...)
 
-// UnmarshalJSON keeps all digits of a number, which may be an id.
-func (c *claimSet) UnmarshalJSON(data []byte) error {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.UseNumber()
-	return d.Decode((*map[string]any)(c))
-}
-
-// values returns a claim as texts: one for each element of a list, and for each word of OAuth's scope.
-func (c claimSet) values(name string) (out []string) {
-	claim := c.find(name)
-	if words, ok := claim.(string); ok && (name == "scope" || name == "scp") {
-		return strings.Fields(words)
+// Hides reports whether a token may match both r and a later rule for operators, and then gets r's tenant instead.
+func (r Rule) Hides(later Rule) bool {
+	if later.Roles&api.RoleOperator == 0 || r.Roles&api.RoleOperator != 0 || r.Tenant == later.Tenant {
+		return false
 	}
-	list, isList := claim.([]any)
-	if !isList {
-		list = []any{claim}
-	}
-	for _, value := range list {
-		switch value.(type) {
-		case string, bool, json.Number:
-			out = append(out, fmt.Sprint(value))
-		}
-	}
-	return out
-}
-
-// find follows dots into objects. A name may have dots of its own, as in kubernetes.io.namespace.
-func (c claimSet) find(path string) any {
-	if claim, ok := c[path]; ok {
-		return claim
-	}
-	for i := range len(path) {
-		if inner, ok := c[path[:i]].(map[string]any); ok && path[i] == '.' {
-			return claimSet(inner).find(path[i+1:])
-		}
-	}
-	return nil
+	return r.Claim != later.Claim || !slices.Contains(singleValued, r.Claim) ||
+		r.accepts(strings.TrimSuffix(later.Value, "*")) || later.accepts(strings.TrimSuffix(r.Value, "*"))
 }

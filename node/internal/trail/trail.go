@@ -87,6 +87,26 @@ func (r *Recorder) Start(publish Publish) (stop func()) {
 	return r.writer.start(publish)
 }
 
+// Stalled says why records have waited for a while, or returns "".
+func (r *Recorder) Stalled() string {
+	if r.writer == nil {
+		return ""
+	}
+	waiting, since, cause := r.writer.backlog()
+	if waiting == 0 || time.Since(since) < requiredPatience {
+		return ""
+	}
+	text := fmt.Sprintf("%d records for %s/%s have waited since %s", waiting, r.o.Tenant, r.o.Queue,
+		since.UTC().Format(time.RFC3339))
+	if r.o.Required {
+		text += ", and admin operations are refused"
+	}
+	if cause != nil {
+		text += fmt.Sprintf(": %.300v", cause)
+	}
+	return text
+}
+
 // Begin implements api.Trail.
 func (r *Recorder) Begin(ctx context.Context, call, queue string, request map[string]any) (func(api.Outcome), error) {
 	record := r.newRecord(ctx, api.TrailIntent, call, queue)

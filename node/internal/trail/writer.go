@@ -64,7 +64,8 @@ type writer struct {
 
 	mu      sync.Mutex
 	seq     uint64
-	waiting []*entry // by seq
+	waiting []*entry    // by seq
+	failure *code.Error // of the last attempt
 }
 
 func newWriter(o Options) *writer {
@@ -128,6 +129,16 @@ func (w *writer) overdue() *entry {
 	return nil
 }
 
+// backlog returns how many records wait, since when, and why. The cause may be nil.
+func (w *writer) backlog() (waiting int, since time.Time, cause *code.Error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.waiting) > 0 {
+		since = w.waiting[0].added
+	}
+	return len(w.waiting), since, w.failure
+}
+
 func (w *writer) end(e *entry, stored bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -186,15 +197,7 @@ func (w *writer) run(ctx context.Context, publish Publish) {
 			}
 			continue
 		}
-		failed := w.send(ctx, publish, batch)
-		if failed != nil && failed.Code == code.UnknownQueue && w.create != nil {
-			if err := w.createQueue(ctx); err != nil {
-				failed = refusal.Of(err)
-			}
-		}
-		if failed != nil && failed.Code == code.ProducerEpochStale { // A restored queue demands a new epoch.
-			w.epoch++
-		}
+		failed := w.attempt(ctx, publish, batch)
 		if failed == nil {
 			if told != 0 {
 				w.log.Info("the audit log is written again", event.Is("trail-resumed"))
@@ -212,6 +215,24 @@ func (w *writer) run(ctx context.Context, publish Publish) {
 		}
 		size, pause = 1, min(2*pause, longestPause) // One record at a time, so that a batch is never the cause.
 	}
+}
+
+// attempt is send, and then removes the causes of a failure that a host can remove.
+func (w *writer) attempt(ctx context.Context, publish Publish, batch []*entry) *code.Error {
+	failed := w.send(ctx, publish, batch)
+	switch {
+	case failed == nil:
+	case failed.Code == code.ProducerEpochStale: // A restored queue demands a new epoch.
+		w.epoch++
+	case failed.Code == code.UnknownQueue && w.create != nil:
+		if err := w.createQueue(ctx); err != nil {
+			failed = refusal.Of(err)
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failure = failed
+	return failed
 }
 
 // send ends the entries that are stored or never can be, and returns why others stay.
