@@ -284,7 +284,7 @@ func (n *Node) serve(ls Listeners) {
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
-			Messages: find, Trail: n.acts, Hold: n.member.HoldLetters,
+			Messages: find, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,

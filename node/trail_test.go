@@ -94,7 +94,7 @@ func testTrail(t *testing.T) {
 			}
 		}
 		require.ElementsMatch(t, []string{
-			fmt.Sprint(maker, " T/ CreateToken OK"), "1 default/ CreateJoinToken OK",
+			fmt.Sprint(maker, " T/ CreateToken OK"), "1 / CreateJoinToken OK",
 			"1 default/trail CreateQueue OK", "1 default/trail ConfigureQueue OK",
 			"1 deploy T/q CreateQueue OK", "1 deploy T/q PutSchedule OK", "1 deploy T/q ActOnMessages OK",
 			"1 deploy T/q sqs:PurgeQueue OK", "2 worker T/q PurgeQueue OK",

@@ -140,7 +140,7 @@ func (d Door) authorized(next http.Handler) http.Handler {
 		ctx := WithTenant(WithRights(r.Context(), caller.Rights(r)), caller.Tenant)
 		if refused != nil {
 			d.OnRefusal(refused.Code)
-			recordRefusal(ctx, d.Trail, "", refused.Code)
+			d.recordRefusal(ctx, w, r, refused.Code)
 			if errs.IsSupported(r) || plainhttp.Owns(r) {
 				Refuse(w, r, refused)
 				return

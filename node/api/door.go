@@ -52,8 +52,10 @@ type Door struct {
 	Tokens func(token string) (Bearer, bool)
 	// Login is nil if no issuer is configured.
 	Login Login
-	// Trail hears of refused callers; it may be nil.
-	Trail Trail
+	// Trail hears of refused callers; it may be nil. The door then reads a little of a known caller's refused request,
+	// for the record's tenant and queue. Owners may be nil too.
+	Trail  Trail
+	Owners Owners
 }
 
 // Guard returns next behind the door.
@@ -68,7 +70,7 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		if err != nil {
 			d.OnRefusal(refusal.Of(err).Code)
 			if code.Is(err, code.NotPermitted) && d.wantsTokens() {
-				recordRefusal(r.Context(), d.Trail, "", code.NotPermitted)
+				d.recordRefusal(r.Context(), w, r, code.NotPermitted)
 			}
 			Refuse(w, r, refusal.Of(err))
 			return

@@ -56,8 +56,7 @@ func (s *Server) permit(ctx context.Context, m proto.Message) error {
 	}
 	err := s.checkGrants(ctx, needed[rights.procedure], m)
 	if code.Is(err, code.NotPermitted) {
-		name, _ := queueOf(m)
-		recordRefusal(ctx, s.trail, name, code.NotPermitted)
+		s.recordDenied(ctx, m)
 	}
 	return err
 }

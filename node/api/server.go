@@ -65,6 +65,7 @@ type Server struct {
 	search      SearchFunc
 	messages    Messages
 	trail       Trail
+	owners      Owners
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -100,6 +101,8 @@ type Options struct {
 	Messages Messages
 	// Trail records the admin acts that come through a Door; nil records none.
 	Trail Trail
+	// Owners finds the tenant and the queue of an act that names only an id; it may be nil.
+	Owners Owners
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
@@ -139,7 +142,7 @@ func NewServer(o Options) *Server {
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
-	s.trail = o.Trail
+	s.trail, s.owners = o.Trail, o.Owners
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}

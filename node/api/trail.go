@@ -1,14 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"net/http"
 	"path"
-	"strings"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -16,7 +15,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Trail records admin acts. It takes the caller from the Rights and the tenant of ctx.
+// Trail records admin acts. It takes the caller from the Rights of ctx, and the tenant from its Subject.
 type Trail interface {
 	// Begin records an intent. After an error the act must not be done. Otherwise the caller must call end once.
 	Begin(ctx context.Context, call, queue string, request map[string]any) (end func(Outcome), _ error)
@@ -74,32 +73,20 @@ func onlyAsks(m proto.Message) bool {
 	return false
 }
 
-// inTenantOf files an operator's act under the tenant that its request names.
-func inTenantOf(ctx context.Context, m proto.Message) context.Context {
-	switch m := m.(type) {
-	case *tierqv1.PutTenantRequest:
-		return WithTenant(ctx, m.GetTenant().GetName())
-	case *tierqv1.DeleteTenantRequest:
-		return WithTenant(ctx, m.GetName())
-	case *tierqv1.CreateTokenRequest:
-		return WithTenant(ctx, m.GetToken().GetTenant())
-	}
-	return ctx
-}
-
 // serveRecorded serves a call, and an admin act between its two records.
 func (s *Server) serveRecorded(ctx context.Context, req connect.AnyRequest,
 	next connect.UnaryFunc) (connect.AnyResponse, error) {
 	m, procedure := req.Any().(proto.Message), RightsOf(ctx).procedure
-	name, _ := queueOf(m)
 	if s.trail == nil || !isAct(procedure) || onlyAsks(m) {
 		resp, err := next(ctx, req)
 		if code.Is(err, code.NotPermitted) { // for a second queue, which the handler has looked up
-			recordRefusal(ctx, s.trail, name, code.NotPermitted)
+			s.recordDenied(ctx, m)
 		}
 		return resp, err
 	}
-	end, err := s.trail.Begin(inTenantOf(ctx, m), path.Base(procedure), name, outline(m.ProtoReflect()))
+	tenant, name := subjectOf(ctx, s.owners, cmp.Or(TenantOf(ctx), defaultTenant), m)
+	filed := WithSubject(ctx, Subject{Tenant: tenant, Act: true})
+	end, err := s.trail.Begin(filed, path.Base(procedure), name, outline(m.ProtoReflect()))
 	if err != nil {
 		return nil, err
 	}
@@ -112,14 +99,29 @@ func (s *Server) serveRecorded(ctx context.Context, req connect.AnyRequest,
 	return resp, err
 }
 
-// recordRefusal leaves out the expiry of a worker's token, which is routine, and paths that are no calls.
-func recordRefusal(ctx context.Context, t Trail, queueName string, c code.Code) {
+// recordDenied records a request that the caller's grants do not cover.
+func (s *Server) recordDenied(ctx context.Context, m proto.Message) {
+	if s.trail != nil && isRecorded(ctx, code.NotPermitted) {
+		tenant, name := subjectOf(ctx, s.owners, TenantOf(ctx), m)
+		recordRefusal(ctx, s.trail, tenant, name, code.NotPermitted)
+	}
+}
+
+// recordRefusal records a caller that the door has refused. It may read the request.
+func (d Door) recordRefusal(ctx context.Context, w http.ResponseWriter, r *http.Request, c code.Code) {
+	if d.Trail != nil && isRecorded(ctx, c) {
+		tenant, name := d.refusedSubject(ctx, w, r)
+		recordRefusal(ctx, d.Trail, tenant, name, c)
+	}
+}
+
+// isRecorded leaves out the expiry of a worker's token, which is routine, and paths that are no calls.
+func isRecorded(ctx context.Context, c code.Code) bool {
 	procedure := RightsOf(ctx).procedure
-	if t == nil || c == code.Unavailable || c == code.TokenExpired && !isAct(procedure) {
-		return
-	}
-	method := protoreflect.FullName(strings.ReplaceAll(strings.TrimPrefix(procedure, "/"), "/", "."))
-	if _, err := protoregistry.GlobalFiles.FindDescriptorByName(method); err == nil {
-		t.Refused(ctx, string(method.Name()), queueName, c)
-	}
+	return c != code.Unavailable && (c != code.TokenExpired || isAct(procedure)) && methodOf(procedure) != nil
+}
+
+func recordRefusal(ctx context.Context, t Trail, tenant, queueName string, c code.Code) {
+	procedure := RightsOf(ctx).procedure
+	t.Refused(WithSubject(ctx, Subject{Tenant: tenant, Act: isAct(procedure)}), path.Base(procedure), queueName, c)
 }

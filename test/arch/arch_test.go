@@ -134,7 +134,7 @@ var rules = map[string]rule{
 		"node/internal/assign", "node/internal/bounded", "node/internal/partition"}},
 	"node/internal/login": {ours: []string{"queue/code", "host/catalog", "host/event", "node/api", "node/notation",
 		"node/internal/address"}},
-	"node/internal/trail": {ours: []string{"queue/code", "queue/api/...", "host/catalog", "host/event", "node/api",
+	"node/internal/trail": {ours: []string{"queue/code", "queue/api/...", "host/event", "node/api",
 		"node/internal/refusal"}},
 	"node/internal/movetask": {ours: []string{"queue", "queue/code", "queue/api/...", "host/catalog", "node/api",
 		"node/outbox", "node/internal/fleet", "node/internal/refusal", "node/internal/route"}},

@@ -29,7 +29,7 @@ func (a *Access) Bearer(text string) (api.Bearer, bool) {
 
 // Guard wraps the API's handler. Where no tokens are wanted every caller is an operator, and may name a tenant.
 func (a *Access) Guard(next http.Handler, onRefusal func(code.Code)) http.Handler {
-	door := api.Door{Tenants: a, OnRefusal: onRefusal, Trail: a.Trail}
+	door := api.Door{Tenants: a, OnRefusal: onRefusal, Trail: a.Trail, Owners: a}
 	if a.required {
 		door.Tokens, door.Login = a.Bearer, a.Login
 	}
@@ -49,6 +49,25 @@ func (a *Access) Resolve(ctx context.Context, name string) (uint64, error) {
 		return id, nil
 	}
 	return 0, v.MayOwn(name, 0, 0)
+}
+
+// TenantOfToken implements api.Owners. The token may be newer than this host's view.
+func (a *Access) TenantOfToken(ctx context.Context, id uint64) string {
+	for _, t := range a.FreshView(ctx).AccessTokens() {
+		if t.ID == id {
+			return t.Tenant
+		}
+	}
+	return ""
+}
+
+// QueueOfShard implements api.Owners.
+func (a *Access) QueueOfShard(ctx context.Context, shard uint64) (tenant, queue string) {
+	q, ok := a.View().QueueOfShard(shard)
+	if !ok && shard != catalog.ShardID {
+		q, _ = a.FreshView(ctx).QueueOfShard(shard)
+	}
+	return q.Tenant, q.Name
 }
 
 // Exists implements api.Tenants.

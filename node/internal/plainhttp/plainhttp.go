@@ -95,6 +95,14 @@ func Owns(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, prefix) || r.Context().Value(callKey{}) != nil
 }
 
+// QueueOf returns the queue in the path of a request that the guard has, or "".
+func QueueOf(r *http.Request) string {
+	if c, ok := r.Context().Value(callKey{}).(*call); ok {
+		return c.queue
+	}
+	return ""
+}
+
 // call is one request to a route.
 type call struct {
 	*front

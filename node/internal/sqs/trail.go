@@ -1,12 +1,14 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"net/http"
 	"reflect"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue/code"
@@ -18,7 +20,8 @@ func (c *call) serveRecorded(ctx context.Context, a action) (any, error) {
 		return a.serve(c, ctx)
 	}
 	name, _ := c.subject()
-	end, err := c.Trail.Begin(ctx, "sqs:"+c.Action, name, c.outline())
+	filed := api.WithSubject(ctx, api.Subject{Tenant: cmp.Or(api.TenantOf(ctx), catalog.DefaultTenant), Act: true})
+	end, err := c.Trail.Begin(filed, "sqs:"+c.Action, name, c.outline())
 	if err != nil {
 		return nil, err
 	}
@@ -60,6 +63,7 @@ func (c *call) recordRefusal(refused code.Code) {
 		who = c.caller.Bearer
 		name, _ = c.subject()
 	}
-	ctx := api.WithTenant(api.WithRights(c.http.Context(), who.Rights(c.http)), who.Tenant)
+	subject := api.Subject{Tenant: who.Tenant, Act: actions[c.knownAction()].roles == admin}
+	ctx := api.WithSubject(api.WithRights(c.http.Context(), who.Rights(c.http)), subject)
 	c.Trail.Refused(ctx, "sqs:"+c.knownAction(), name, refused)
 }

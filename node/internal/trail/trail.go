@@ -10,15 +10,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
-	"golang.org/x/time/rate"
 
-	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -32,9 +29,6 @@ const (
 	// patience is how long an act waits for its intent. requiredPatience also outlasts a change of leader.
 	patience         = time.Second
 	requiredPatience = 3 * time.Second
-	// A host records refusalBurst refusals at once, and then one every refusalEvery.
-	refusalBurst = 10
-	refusalEvery = 10 * time.Second
 	// maxFieldsBytes bounds the request in a record, and maxNameBytes the name of a tenant or queue.
 	maxFieldsBytes = 16 << 10
 	maxNameBytes   = 255
@@ -57,22 +51,15 @@ type Options struct {
 
 // Recorder implements api.Trail. It is safe for concurrent use.
 type Recorder struct {
-	o      Options
-	writer *writer // nil without a queue
-	// Callers with a valid token have a budget of their own, so that strangers cannot hide them.
-	strangers, known budget
-}
-
-type budget struct {
-	*rate.Limiter
-	skipped atomic.Uint64
+	o        Options
+	writer   *writer // nil without a queue
+	refusals refusals
 }
 
 // New returns a Recorder whose records wait until Start.
 func New(o Options) *Recorder {
 	r := &Recorder{o: o}
-	r.strangers.Limiter = rate.NewLimiter(rate.Every(refusalEvery), refusalBurst)
-	r.known.Limiter = rate.NewLimiter(rate.Every(refusalEvery), refusalBurst)
+	r.refusals.write, r.refusals.budgets = r.writeRefusal, map[budgetKey]*budget{}
 	if o.Queue != "" {
 		r.writer = newWriter(o)
 	}
@@ -82,9 +69,13 @@ func New(o Options) *Recorder {
 // Start publishes records until stop, which waits a second for the last records.
 func (r *Recorder) Start(publish Publish) (stop func()) {
 	if r.writer == nil {
-		return func() {}
+		return r.refusals.flush
 	}
-	return r.writer.start(publish)
+	stopWriter := r.writer.start(publish)
+	return func() {
+		r.refusals.flush()
+		stopWriter()
+	}
 }
 
 // Stalled says why records have waited for a while, or returns "".
@@ -149,18 +140,18 @@ func notStored() error {
 
 // Refused implements api.Trail.
 func (r *Recorder) Refused(ctx context.Context, call, queue string, c code.Code) {
-	b, stranger := &r.known, api.RightsOf(ctx).Identity == api.Identity{}
-	if stranger {
-		b = &r.strangers
-	}
-	if !b.Allow() {
-		b.skipped.Add(1)
-		return
-	}
 	record := r.newRecord(ctx, api.TrailRefusal, call, queue)
-	record.Tenant = clip(api.TenantOf(ctx)) // A refused caller may have none.
-	record.Code, record.Effect, record.Skipped = c.String(), effects[code.EffectNone], b.skipped.Swap(0)
-	r.write(record, maxWaiting/2)
+	record.Code, record.Effect = c.String(), effects[code.EffectNone]
+	r.refusals.add(record, api.SubjectOf(ctx).Act)
+}
+
+// writeRefusal leaves room for the acts that mend a stalled trail. Other refusals also leave room for refused acts.
+func (r *Recorder) writeRefusal(record api.TrailRecord, act bool) {
+	if act {
+		r.write(record, maxWaiting/2)
+	} else {
+		r.write(record, maxWaiting/4)
+	}
 }
 
 func (r *Recorder) newRecord(ctx context.Context, kind, call, queue string) api.TrailRecord {
@@ -168,7 +159,7 @@ func (r *Recorder) newRecord(ctx context.Context, kind, call, queue string) api.
 	return api.TrailRecord{
 		ID: uuid.NewString(), Kind: kind, Time: time.Now().UTC(), Host: r.o.Host, Remote: rights.Remote,
 		Caller: rights.Identity, Call: call,
-		Tenant: cmp.Or(api.TenantOf(ctx), catalog.DefaultTenant), Queue: clip(queue),
+		Tenant: clip(api.SubjectOf(ctx).Tenant), Queue: clip(queue),
 	}
 }
 

@@ -94,7 +94,8 @@ func (f *fixture) logged(name string) []event.Event {
 }
 
 func (f *fixture) as(who api.Identity) context.Context {
-	return api.WithRights(f.Context(), api.Rights{Identity: who})
+	ctx := api.WithRights(f.Context(), api.Rights{Identity: who})
+	return api.WithSubject(ctx, api.Subject{Tenant: "default", Act: true})
 }
 
 func (f *fixture) act(who api.Identity) error {
@@ -152,11 +153,37 @@ func TestRefusalsAreCounted(t *testing.T) {
 		}
 		f.Refused(f.as(admin), "Publish", "q", code.NotPermitted)
 		<-time.After(refusalEvery)
-		f.Refused(f.Context(), "Publish", "", code.AuthFailed)
 		records := f.mended()
 		require.Len(f, records, 12)
 		require.Equal(f, admin, records[10].Caller)
-		require.EqualValues(f, 90, records[11].Skipped)
+		require.EqualValues(f, 89, records[11].Skipped, "the last refusal stands for the others")
+	})
+}
+
+func TestProbesDisplaceNoRefusedAct(t *testing.T) {
+	withRecorder(t, false, func(f *fixture) {
+		f.fail(code.New(code.UnknownQueue, ""))
+		probe := func(who api.Identity) {
+			f.Refused(api.WithSubject(f.as(who), api.Subject{}), "ListHosts", "", code.NotPermitted)
+		}
+		for range 100 {
+			probe(admin)
+			probe(api.Identity{})
+			f.Refused(f.as(api.Identity{TokenID: 1}), "CreateQueue", "q", code.NotPermitted)
+		}
+		f.Refused(f.as(api.Identity{}), "DeleteQueue", "", code.AuthFailed)
+		for id := range uint64(3 * maxBudgets) {
+			probe(api.Identity{TokenID: 100 + id})
+		}
+		f.Refused(f.as(admin), "DeleteQueue", "q", code.NotPermitted)
+		require.LessOrEqual(f, len(f.refusals.budgets), maxBudgets+2)
+		var callers []api.Identity
+		for _, r := range f.mended() {
+			if r.Call == "DeleteQueue" {
+				callers = append(callers, r.Caller)
+			}
+		}
+		require.Equal(f, []api.Identity{{}, admin}, callers)
 	})
 }
 
