@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
@@ -35,6 +37,13 @@ func (f *faultFleet) awaitRecord(ops *client.Client, line string) {
 	f.eventually(line, func() bool { return slices.Contains(recorded(f.T, ops, "trail"), line) })
 }
 
+type neverFinishes struct{ *client.Client }
+
+func (neverFinishes) FinishRestore(context.Context,
+	*tierqv1.FinishRestoreRequest) (*tierqv1.FinishRestoreResponse, error) {
+	return nil, context.Canceled
+}
+
 func TestHostsCreateTheAuditLog(t *testing.T) { fleettest.Run(t, testHostsCreateTheAuditLog) }
 
 func testHostsCreateTheAuditLog(t *testing.T) {
@@ -55,9 +64,16 @@ func testHostsCreateTheAuditLog(t *testing.T) {
 	// A fleet has its own audit log before it restores another one.
 	dir, _ := f.saveAll("")
 	require.NoError(t, c.DeleteQueue(f.ctx, "first"))
+	unfinished := backup.Fleet{As: func(_ context.Context, tenant string, do func(backup.Client) error) error {
+		return do(neverFinishes{f.clientOf(tenant)})
+	}}
+	onlyOps := backup.RestoreOptions{FromTenant: "ops"}
+	_, err := unfinished.Restore(f.ctx, dir, onlyOps)
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, unfinished.Abort(f.ctx, dir, onlyOps))
+	require.Zero(t, f.nodes[0].member.FreshView(f.ctx).QueueCount(catalog.StagingTenant))
 	var restored []backup.Restored
 	for range 2 {
-		var err error
 		restored, err = f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{})
 		require.NoError(t, err)
 		require.Len(t, restored, 2)
@@ -66,7 +82,7 @@ func testHostsCreateTheAuditLog(t *testing.T) {
 	require.Contains(t, recorded(t, ops, restored[1].Name), "outcome CreateQueue first")
 	f.awaitRecord(ops, "outcome DeleteQueue first")
 
-	_, err := f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{FromTenant: "ops", Queue: "trail"})
+	_, err = f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{FromTenant: "ops", Queue: "trail"})
 	require.True(t, code.Is(err, code.QueueExistsMismatch), "a queue that is named keeps its name: %v", err)
 	_, err = f.backups("").Restore(f.ctx, dir, backup.RestoreOptions{FromTenant: "ops", Queue: "trail", Replace: q.ID})
 	require.NoError(t, err)

@@ -415,8 +415,8 @@ var problems = [problemCount]description{
 		check: "issuers", result: Fail,
 		one:  "{it} has no keys of an OIDC issuer",
 		many: "{n} hosts have no keys of an OIDC issuer",
-		remedy: "That issuer's JWTs get UNAVAILABLE there, while TierQ's own tokens work. Fix the issuer, the network " +
-			"path to it, or the host's `ca`. Restart no other host until then.",
+		remedy: "That issuer's JWTs get UNAVAILABLE there, while TierQ's own tokens work. Fix the issuer, the " +
+			"network path to it, or the host's `ca`, before you restart another host.",
 	},
 	issuerKeysUnusable: {
 		check: "issuers", result: Fail,
@@ -429,8 +429,8 @@ var problems = [problemCount]description{
 		check: "issuers", result: Warn,
 		one:  "{it} cannot refresh the keys of an OIDC issuer",
 		many: "{n} hosts cannot refresh the keys of an OIDC issuer",
-		remedy: "JWTs still work, but new and withdrawn keys go unnoticed. Fix the issuer, the network path to it, or " +
-			"the host's `ca`.",
+		remedy: "JWTs still work, but new and withdrawn keys go unnoticed. Fix the issuer, the network path to " +
+			"it, or the host's `ca`.",
 	},
 	auditLogStalled: {
 		check: "audit-log", result: Fail,

@@ -74,7 +74,8 @@ func TestTokensOfRealIssuers(t *testing.T) {
 
 func TestACallerWithoutSubHasAName(t *testing.T) {
 	rules := []Rule{{Claim: "azp", Value: "shop", Tenant: "acme", Roles: api.RoleAdmin}}
-	withIssuer(t, Issuer{Source: Source{Name: "i"}, Rules: rules}, func(login func(string, claims) (api.Bearer, string)) {
+	issuer := Issuer{Source: Source{Name: "i"}, Rules: rules}
+	withIssuer(t, issuer, func(login func(string, claims) (api.Bearer, string)) {
 		b, _ := login("", claims{"sub": nil, "azp": "shop", "email": "a@example.com", "email_verified": false})
 		require.Equal(t, api.Identity{Issuer: "i", Subject: "shop", SubjectClaim: "azp"}, b.Identity)
 		b, _ = login("", claims{"sub": nil, "azp": "shop", "preferred_username": "ann"})

@@ -94,7 +94,8 @@ func TestSkippedKeysAreLoggedOnce(t *testing.T) {
 		}
 		keys := []claims{
 			jwk(t, i.Key(), claims{"kid": "enc", "use": "enc"}), {"kid": "oct", "kty": "oct", "k": "c2VjcmV0"},
-			jwk(t, i.Key(), claims{"kid": "private", "d": "c2VjcmV0"}), {"kid": "oaep", "kty": "RSA", "alg": "RSA-OAEP"},
+			jwk(t, i.Key(), claims{"kid": "private", "d": "c2VjcmV0"}),
+			{"kid": "oaep", "kty": "RSA", "alg": "RSA-OAEP"},
 			{"kid": "short", "kty": "RSA", "n": "AQAB", "e": "AQAB"}, {"kid": "curve", "kty": "OKP", "crv": "Ed448"},
 			{"kid": "number", "kty": "RSA", "e": 65537},
 		}

@@ -56,8 +56,8 @@ func (i issuer) trouble() (Trouble, string) {
 			notation.FormatDuration(max(time.Until(keys.expires).Truncate(time.Minute), time.Minute)),
 			at(keys.expires), failure)
 	case i.JWKSFile == "" && time.Since(read) < storedKeysLife:
-		return StaleKeys, fmt.Sprintf("the host uses the keys of %s while it runs, and after a restart until %s: %.300v",
-			at(read), at(read.Add(storedKeysLife)), failure)
+		return StaleKeys, fmt.Sprintf("the host uses the keys of %s while it runs, and after a restart until %s: "+
+			"%.300v", at(read), at(read.Add(storedKeysLife)), failure)
 	}
 	return StaleKeys, fmt.Sprintf("the host uses the keys of %s, and loses them if it restarts: %.300v",
 		at(read), failure)

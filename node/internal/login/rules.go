@@ -17,8 +17,8 @@ type Rule struct {
 	Grants       api.Grants
 }
 
-// bearerBy adds up the matching rules of a tenant; "" is the first matching rule's tenant. Without a match the bearer has
-// no role.
+// bearerBy adds up the matching rules of a tenant; "" is the first matching rule's tenant. Without a match the bearer
+// has no role.
 func bearerBy(rules []Rule, claims claimSet, tenant string) (b api.Bearer) {
 	b.Tenant = tenant
 	for _, r := range rules {
