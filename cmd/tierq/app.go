@@ -173,7 +173,7 @@ func (a *app) explain(c *cobra.Command, err error) (line string, exit int) {
 
 // complain prints one line on stderr. The commands that the line advises get the tenant that this command has named.
 func (a *app) complain(text string) {
-	text = advice.Within(a.auth.tenant, text)
+	text = connection.ForFlags(advice.Within(a.auth.tenant, text))
 	fmt.Fprintln(a.err, "tierq: "+strings.Join(strings.Fields(text), " "))
 }
 

@@ -10,3 +10,4 @@ dependencies:
   - ruff=0.16
   - nodejs=24
   - grpcurl
+  - traefik=3

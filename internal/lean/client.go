@@ -129,7 +129,7 @@ func (t *Transport) ask(socket net.Conn, answer *bufio.Reader, r *http.Request) 
 	if err != nil {
 		return nil, err
 	}
-	if res.StatusCode != http.StatusSwitchingProtocols || res.Header.Get("Upgrade") != protocol {
+	if res.StatusCode != http.StatusSwitchingProtocols || !lists(res.Header, "Upgrade", protocol) {
 		return nil, fmt.Errorf("the upgrade is answered with status %d", res.StatusCode)
 	}
 	return res.Header, nil

@@ -167,6 +167,24 @@ func TestShutdownCutsOpenCalls(t *testing.T) {
 	require.Equal(t, fellBack, e.start(t.Context(), silent()).StatusCode)
 }
 
+func TestUpgradeIsAskedAsHTTPDefinesIt(t *testing.T) {
+	for _, c := range []struct {
+		minor               int
+		connection, upgrade string
+		asked               bool
+	}{
+		{1, "Upgrade", protocol, true},
+		{1, "keep-alive, upgrade", "websocket, TierQ-Lean/1", true},
+		{0, "Upgrade", protocol, false},
+		{1, "keep-alive", protocol, false},
+		{1, "Upgrade", "tierq-lean/2", false},
+	} {
+		r := &http.Request{ProtoMajor: 1, ProtoMinor: c.minor,
+			Header: http.Header{"Connection": {c.connection}, "Upgrade": {c.upgrade}}}
+		require.Equal(t, c.asked, asksForUpgrade(r), "%+v", c)
+	}
+}
+
 func TestFurtherCallsFallBack(t *testing.T) {
 	e := connect(t, echo)
 	first := e.start(t.Context(), silent())

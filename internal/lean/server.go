@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,7 +37,7 @@ type Server struct {
 // Front returns next with the upgrade before it. next gets such a call as a request of HTTP/2.
 func (s *Server) Front(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.ProtoMajor != 1 || r.Header.Get("Upgrade") != protocol {
+		if !asksForUpgrade(r) {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -53,6 +54,22 @@ func (s *Server) Front(next http.Handler) http.Handler {
 		early, _ := buffered.Peek(buffered.Reader.Buffered()) // The bytes are there.
 		s.serve(newConn(socket, early), r, next)
 	})
+}
+
+// asksForUpgrade follows RFC 9110, section 7.8.
+func asksForUpgrade(r *http.Request) bool {
+	return r.ProtoMajor == 1 && r.ProtoMinor >= 1 &&
+		lists(r.Header, "Connection", "Upgrade") && lists(r.Header, "Upgrade", protocol)
+}
+
+// lists reports whether a header has the token in its list of values, in any case.
+func lists(h http.Header, name, token string) bool {
+	for value := range strings.SplitSeq(strings.Join(h.Values(name), ","), ",") {
+		if strings.EqualFold(strings.TrimSpace(value), token) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Server) serve(c *conn, r *http.Request, next http.Handler) {

@@ -166,6 +166,7 @@ type tries struct {
 	c       *Client
 	h       how
 	last    *code.Error
+	answer  *code.Error // the last one that gave a reason
 	maybe   bool
 	n       int // tries so far
 	hops    int
@@ -210,6 +211,7 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 		}
 		return t.outOfTime(ctx)
 	}
+	e = t.withReason(e)
 	if t.last == nil || e.Code != code.DeadlineExceeded || ctx.Err() == nil {
 		t.last = e // a try that the caller's deadline cut short says less than the one before it
 	}
@@ -244,6 +246,21 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 	}
 	t.refused++
 	return nil
+}
+
+// withReason returns e, and adds the last answer's reason if e has none: a try that times out or breaks must not hide
+// why the tries before it were refused.
+func (t *tries) withReason(e *code.Error) *code.Error {
+	switch {
+	case code.Is(e, code.NotOwner, code.NotReplica, code.StaleLeader): // These only say where to go.
+	case httpStatus(e.Cause) != 0, answeredError(e) && !code.Is(e, code.DeadlineExceeded, code.QuorumLost):
+		t.answer = e
+	case t.answer != nil && code.Is(e, code.DeadlineExceeded, code.QuorumLost, code.Unavailable):
+		told := *e
+		told.Text = cmp.Or(e.Text, e.Code.Info().Text) + "; the last answer was: " + t.answer.Error()
+		return &told
+	}
+	return e
 }
 
 // leastTry is the time that must be left for the repeat of a refused change. If the deadline cut that try short, the
@@ -311,7 +328,12 @@ func (t *tries) outOfTime(ctx context.Context) error {
 }
 
 func (c *Client) noHostAnswers(cause error) *code.Error {
-	return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, Text: "no host answers at " + c.router.list() + ": check the addresses and that the hosts run", Cause: cause}
+	why := ": check the addresses and that the hosts run"
+	if last := c.lastFailure.Load(); last != nil {
+		why = "; the last try of another call said: " + last.Text
+	}
+	return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, Cause: cause,
+		Text: "no host answers at " + c.router.list() + why}
 }
 
 // try does one try at one host and tells its link how it went.
@@ -342,6 +364,8 @@ func (c *Client) blame(ctx context.Context, h how, t failedTry) *code.Error {
 		// A caller that went away says nothing about the host; one whose time ran out does, if it waited long enough.
 		if ctx.Err() == nil || (errors.Is(context.Cause(ctx), context.DeadlineExceeded) && time.Since(began) >= patience+h.wait) {
 			c.router.failed(l)
+			harmless, _ := asError(t.err, l.addr, false, false)
+			c.lastFailure.Store(harmless)
 			l.silentSince(c.opts.Clock.Now().Add(h.wait - time.Since(began)))
 			c.wantRefresh()
 		}

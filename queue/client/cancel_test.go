@@ -56,6 +56,9 @@ func cancellingHost(t *testing.T, cancel func()) string {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	server := &http.Server{Protocols: protocols, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Connect-Content-Encoding") != "" { // The client's probe for streams.
+			return
+		}
 		_, _ = r.Body.Read(make([]byte, 1))
 		cancel()
 		<-r.Context().Done()

@@ -15,9 +15,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -47,6 +49,8 @@ type Client struct {
 	warned    warnedQueues
 
 	open openPublishes
+	// lastFailure is why a link last went into backoff, for a call that gets no try of its own.
+	lastFailure atomic.Pointer[code.Error]
 
 	mu      sync.Mutex
 	placers map[string]*placer
@@ -124,9 +128,10 @@ func (c *Client) apisOf(addr string) *apis {
 	defer c.mu.Unlock()
 	a := c.stubs[addr]
 	if a == nil {
-		a = newAPIs(wholeMessages{c.withToken(c.opts.HTTPClient)}, c.scheme, addr)
-		a.pipes = &hostPipes{c: c, addr: addr, http: c.streamClient(addr, leanPipes)}
-		consumers := wholeMessages{c.streamClient(addr, leanConsumers)}
+		a = newAPIs(wholeMessages{foreignErrors{c.withToken(c.opts.HTTPClient)}}, c.scheme, addr)
+		gate := &streamGate{c: c, next: cmp.Or(c.opts.HTTPClient.Transport, http.DefaultTransport)}
+		a.pipes = &hostPipes{c: c, addr: addr, http: c.streamClient(addr, leanPipes, gate)}
+		consumers := wholeMessages{c.streamClient(addr, leanConsumers, gate)}
 		a.stream = stubs(tierqv1connect.NewStreamServiceClient, consumers, c.scheme+"://"+addr)
 		c.stubs[addr] = a
 	}

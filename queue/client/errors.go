@@ -32,6 +32,9 @@ func asError(err error, addr string, sent, mutates bool) (e *code.Error, answere
 	if sent && mutates && !certs.Refused(err) {
 		effect = code.EffectMaybe
 	}
+	if status := httpStatus(err); status != 0 {
+		return fromHTTPStatus(ce, status, addr, effect)
+	}
 	if local := fromLocal(ce, addr, effect); local != nil {
 		return local, true
 	}
@@ -79,6 +82,9 @@ func fromLocal(ce *connect.Error, addr string, unknown code.Effect) *code.Error 
 		return &code.Error{Code: code.TooLarge, Effect: unknown, Text: "the answer is larger than this client reads: ask for less", Cause: ce}
 	case ce.Code() == connect.CodeUnimplemented:
 		return &code.Error{Code: code.Malformed, Effect: code.EffectNone, Text: addr + " does not speak tierq.v1: check the address", Cause: ce}
+	case strings.HasPrefix(ce.Message(), "invalid content-type") && unknown == code.EffectNone:
+		return &code.Error{Code: code.Malformed, Effect: unknown, Cause: ce,
+			Text: addr + " does not speak tierq.v1 (" + ce.Message() + "): check the address and the proxy's routes"}
 	}
 	return nil
 }
@@ -98,8 +104,8 @@ func unreachableCode(e code.Effect) code.Code {
 }
 
 func unreachableText(addr string, e code.Effect, err error) string {
-	if why := certs.Explain(err); why != "" && e != code.EffectMaybe {
-		return "no TLS connection to " + addr + ": " + why
+	if why := connectionFault(addr, err); why != "" && e != code.EffectMaybe {
+		return why
 	}
 	if e == code.EffectMaybe {
 		return "the connection to " + addr + " broke before the answer: the outcome is unknown"

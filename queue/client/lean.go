@@ -22,10 +22,13 @@ func (o *Options) dialer() *net.Dialer {
 }
 
 // streamClient returns the HTTP client for one kind of streams to an address, with at most so many lean connections.
-func (c *Client) streamClient(addr string, conns int) *http.Client {
+// The other streams go through gate.
+func (c *Client) streamClient(addr string, conns int, gate *streamGate) *http.Client {
 	o := &c.opts
 	if o.NoUpgrade {
-		return c.withToken(o.HTTPClient)
+		gated := *o.HTTPClient
+		gated.Transport = gate
+		return c.withToken(&gated)
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
 		if o.TLS == nil {
@@ -34,7 +37,7 @@ func (c *Client) streamClient(addr string, conns int) *http.Client {
 		return o.TLS.Dial(ctx, o.dialer(), addr) // Without a named protocol, every server that can speaks HTTP/1.1.
 	}
 	return c.withToken(&http.Client{Transport: &lean.Transport{
-		Dial: dial, MaxConns: conns, Fallback: o.HTTPClient.Transport,
+		Dial: dial, MaxConns: conns, Fallback: gate,
 		Pings: lean.Pings{After: o.PingAfter, Timeout: o.PingTimeout},
 	}})
 }

@@ -13,7 +13,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -257,7 +256,7 @@ func newHTTPClient(o *Options) *http.Client {
 	t := &http.Transport{
 		Protocols: protocols,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			return network.DialWith(ctx, dialer, address)
+			return dialPlain(ctx, dialer, address)
 		},
 		DisableCompression: true,
 		IdleConnTimeout:    5 * time.Minute,

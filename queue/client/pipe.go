@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -284,6 +285,8 @@ func answerOf(m *tierqv1.PublishStreamResponse) pipeAnswer {
 // errNoStreams says that the host, or what lies between, has refused the stream itself: unary calls may still pass.
 var errNoStreams = errors.New("streams are not offered")
 
+var errStreamCut = errors.New("a proxy has cut the stream at its limit on request bodies")
+
 // finish answers every request that is left with the reason of the end.
 func (p *pipe) finish(err error) {
 	why, _ := asError(err, p.host.addr, true, true)
@@ -295,13 +298,22 @@ func (p *pipe) finish(err error) {
 	if (noStreams(why) || overQuota) && p.answers == 0 {
 		err = errNoStreams
 	}
-	left := p.errandsLocked()
+	left, last := p.errandsLocked(), p.written
 	p.unsent, p.waiting, p.retired, p.ended = nil, nil, true, true
 	p.timer.Stop()
 	p.more.Broadcast()
 	p.mu.Unlock()
 	p.end(nil)
+	overLimit := httpStatus(why.Cause) == http.StatusRequestEntityTooLarge
 	for _, e := range left {
-		e.done(pipeAnswer{err: err, sent: e.number != 0})
+		a := pipeAnswer{err: err, sent: e.number != 0}
+		// A proxy's limit counts the whole stream, so only a unary call tells whether one request is too large. The
+		// limit has cut the last request short, but the host may have the earlier ones.
+		if overLimit && a.sent && e.number < last {
+			a.err = errStreamCut
+		} else if overLimit {
+			a.err = errNoStreams
+		}
+		e.done(a)
 	}
 }

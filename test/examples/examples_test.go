@@ -69,13 +69,17 @@ func TestExamples(t *testing.T) {
 func newBalanced(t *testing.T) *balanced {
 	b := &balanced{Fleet: rig.NewFleet(t, 2, 1), addr: freeport.For(t)}
 	b.admin = b.Client(client.Options{})
+	b.haproxy()
+	_, err := b.Client(client.Options{Addrs: []string{b.addr}, Forward: true}).ListQueues(t.Context(), "")
+	require.NoError(t, err)
+	return b
+}
+
+func (b *balanced) haproxy() {
 	cmd := exec.Command("haproxy", "-db", "-f", filepath.Join(examplesDir, "haproxy.cfg"))
 	cmd.Env = append(os.Environ(),
 		"TIERQ_BALANCER="+b.addr, "TIERQ_HOST_1="+b.Hosts[0].API, "TIERQ_HOST_2="+b.Hosts[1].API)
 	b.launch("haproxy", cmd)
-	_, err := b.Client(client.Options{Addrs: []string{b.addr}, Forward: true}).ListQueues(t.Context(), "")
-	require.NoError(t, err)
-	return b
 }
 
 // launch starts a program that ends with the test. A failed test shows what the program has complained of.
