@@ -174,7 +174,7 @@ alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics 
 	$(GO) test -count=1 -tags promtool -run TestRulesOnARealFleet ./node
 
 .PHONY: examples
-examples: ## run, lint and type-check the programs of docs/examples (needs haproxy, nginx and docs/examples/environment.yml)
+examples: ## run and lint the programs and proxies of docs/examples (needs haproxy, nginx and its environment.yml)
 	$(GO) test -count=1 -tags examples -v ./test/examples
 	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
 	cd docs/examples/typescript && npx biome ci . && npx tsc

@@ -1,5 +1,5 @@
-// Package connection has the settings with which a client reaches a fleet: addresses, TLS, token and tenant. The command
-// and the Go client both read them here, so that one environment means the same to both.
+// Package connection has the settings with which a client reaches a fleet: addresses, TLS, token and tenant. The
+// command and the Go client both read them here, so that one environment means the same to both.
 package connection
 
 import (

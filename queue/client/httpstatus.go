@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -22,7 +23,7 @@ var statusText = regexp.MustCompile(`^(?:HTTP status )?([1-5]\d\d)(?: |$)`)
 // httpStatus returns the status with which a proxy or a foreign server has answered in place of a host, or 0.
 func httpStatus(err error) int {
 	ce, ok := errors.AsType[*connect.Error](err)
-	if !ok {
+	if !ok || tierqv1.DetailOf(ce) != nil {
 		return 0
 	}
 	found := statusText.FindStringSubmatch(ce.Message())

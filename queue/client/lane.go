@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -209,7 +210,12 @@ func noStreams(e *code.Error) bool {
 	if !errors.As(e.Cause, &ce) {
 		return false
 	}
-	return ce.Code() == connect.CodeUnimplemented || strings.Contains(ce.Message(), "HTTP status 505") || strings.Contains(ce.Message(), "HTTP Version")
+	switch httpStatus(ce) {
+	case http.StatusMethodNotAllowed, http.StatusLengthRequired, http.StatusUnsupportedMediaType,
+		http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
+		return true
+	}
+	return ce.Code() == connect.CodeUnimplemented || strings.Contains(ce.Message(), "HTTP Version")
 }
 
 // use begins something that leases what is left of the window; false when nothing is. used ends it.

@@ -51,7 +51,8 @@ func serve(t *testing.T, protocols *http.Protocols, config *tls.Config, h http.H
 }
 
 // behindProxy returns a client that reaches the first host through Go's reverse proxy, if before lets a request pass.
-func behindProxy(t *testing.T, f *clienttest.Fleet, before func(http.ResponseWriter, *http.Request) bool) *client.Client {
+func behindProxy(t *testing.T, f *clienttest.Fleet,
+	before func(http.ResponseWriter, *http.Request) bool) *client.Client {
 	transport := &http.Transport{DialContext: network.DialHTTP, Protocols: onlyHTTP2()}
 	t.Cleanup(transport.CloseIdleConnections)
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: f.Addr(1)})
@@ -153,6 +154,42 @@ func TestBatchIsSplitAtTheLimitOfAProxy(t *testing.T) {
 	})
 }
 
+func TestStreamThatIsCutAtALimitLeavesEarlierRequestsUnknown(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f, ctx, passed := fleetWithQueue(t, 1), within(t, clienttest.Patience), make(chan struct{})
+		f.Grow("q", 2)
+		var opened atomic.Bool
+		c := behindProxy(t, f, func(w http.ResponseWriter, r *http.Request) bool {
+			switch call := path.Base(r.URL.Path); {
+			case call == "Publish":
+				w.WriteHeader(http.StatusForbidden)
+			case call == "PublishStream" && r.Header.Get("Connect-Content-Encoding") == "":
+				_, _ = r.Body.Read(make([]byte, 1))
+				if opened.Swap(true) { // The repeat of the earlier request.
+					w.WriteHeader(http.StatusForbidden)
+					break
+				}
+				close(passed)
+				_, _ = io.CopyN(io.Discard, r.Body, 1000)
+				w.WriteHeader(http.StatusRequestEntityTooLarge)
+			default:
+				return true
+			}
+			return false
+		})
+		publish := func(partition uint32, size int) error {
+			o := client.PublishOptions{Partition: &partition}
+			_, err := c.PublishWith(ctx, "q", o, client.Message{Body: make([]byte, size)})
+			return err
+		}
+		earlier := make(chan error, 1)
+		go func() { earlier <- publish(0, 1) }()
+		<-passed
+		requireCode(t, publish(1, 2000), code.NotPermitted, code.EffectNone)
+		requireCode(t, <-earlier, code.QuorumLost, code.EffectMaybe)
+	})
+}
+
 // failedWrites returns the errors of a unary change, and of a publish by a stream.
 func failedWrites(t *testing.T, o client.Options) []error {
 	o.FailFast = true
@@ -205,6 +242,7 @@ func TestWrongProtocolIsNamed(t *testing.T) {
 		_, _, otherCA := certstest.NewCA(t, "other").Files(t.TempDir(), time.Hour, "127.0.0.1")
 		trusting, host := store(certs.Options{Files: certs.Files{CA: ca}}), certs.Files{Cert: cert, Key: key}
 		secure := func(protocol string) *tls.Config { return store(certs.Options{Files: host}).Server(protocol) }
+		mutual := store(certs.Options{Files: certs.Files{Cert: cert, Key: key, CA: ca}})
 		old := secure("h2")
 		old.GetConfigForClient, old.MinVersion, old.MaxVersion = nil, tls.VersionTLS12, tls.VersionTLS12
 		for _, c := range []struct {
@@ -216,6 +254,7 @@ func TestWrongProtocolIsNamed(t *testing.T) {
 			{nil, trusting, "it does not speak TLS: " + connection.TurnTLSOff},
 			{nil, nil, "it does not speak HTTP/2"},
 			{secure("http/1.1"), trusting, "it does not speak HTTP/2"},
+			{mutual.Server("h2"), trusting, connection.NameClientCert},
 			{old, trusting, "it does not offer TLS 1.3"},
 			{secure("h2"), store(certs.Options{Files: certs.Files{CA: otherCA}}), connection.NameCA},
 			{secure("h2"), store(certs.Options{Files: certs.Files{CA: ca}, ServerName: "b"}), connection.NameServer},
