@@ -52,7 +52,7 @@ nfpms:
       replicated message queue
       TierQ runs on one server, on two full hosts and a witness, or on three full
       hosts. This package has the server, which is also the command-line client.
-    dependencies: [adduser]
+    dependencies: [adduser, ca-certificates]
     mtime: "{{ .Env.SOURCE_DATE }}"
     umask: 0o022
     contents:

@@ -87,7 +87,7 @@ func TestChartWithSecrets(t *testing.T) {
 
 func tlsSecret(t *testing.T, names ...string) map[string]string {
 	ca := certstest.NewCA(t, names[0])
-	cert, key := ca.Issue(time.Hour, names...)
+	cert, key := ca.Issue(90*24*time.Hour, names...) // A host warns of a certificate that ends soon.
 	return map[string]string{"tls.crt": string(cert), "tls.key": string(key), "ca.crt": string(ca.PEM)}
 }
 

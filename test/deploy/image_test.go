@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"crypto/x509"
 	"debug/elf"
 	"encoding/json"
 	"fmt"
@@ -118,7 +119,7 @@ func (im *image) container(ns namespace, hostname string) *container {
 	c := &container{t: t, ns: ns, hostname: hostname, root: t.TempDir(), uid: im.uid, gid: im.gid, dir: im.dir}
 	c.env = slices.Clone(im.env)
 	run(t, "cp", "-rl", im.root+"/.", c.root) // the directories become root's
-	require.NoError(t, os.Mkdir(filepath.Join(c.root, "etc"), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(c.root, "etc"), 0o755))
 	require.NoError(t, os.Link(ns.network.etcHosts, filepath.Join(c.root, "etc/hosts")))
 	return c
 }
@@ -145,6 +146,12 @@ func TestImageIsStaticAndNotRoot(t *testing.T) {
 	defer program.Close()
 	require.Nil(t, program.Section(".interp"))
 	require.Contains(t, c.run(im.argv([]string{"--version"})...), "devel")
+}
+
+// TestImageHasRoots looks at the first file in which Go seeks the system's roots.
+func TestImageHasRoots(t *testing.T) {
+	roots := readFile(t, theImage(t).root, "etc/ssl/certs/ca-certificates.crt")
+	require.True(t, x509.NewCertPool().AppendCertsFromPEM([]byte(roots)))
 }
 
 // TestOneMappedPort runs a client that can reach nothing but one port, whose number differs from the container's.

@@ -12,6 +12,32 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
+// TestChartFilesPassTheCheck covers the combinations of Secrets that the chart admits.
+func TestChartFilesPassTheCheck(t *testing.T) {
+	t.Parallel()
+	for _, values := range []string{
+		"trail.tenant=ops,trail.queue=audit",
+		"secrets.apiTLS=api",
+		"secrets.tls=peers",
+		"secrets.tls=peers,secrets.operatorToken=operator,trail.tenant=ops,trail.queue=audit,trail.required=true",
+	} {
+		c := newCluster(t, values)
+		c.secrets = secretsOfShop(t)
+		for _, p := range []*pod{c.create("tierq-1"), c.create("tierq-witness-101")} {
+			p.run("tierq", "config", "check", p.spec().Args[2])
+		}
+	}
+}
+
+func secretsOfShop(t *testing.T) map[string]map[string]string {
+	return map[string]map[string]string{
+		"operator": {"token": fmt.Sprintf("tierq-%064x", 1)},
+		"company":  tlsSecret(t, "company"),
+		"peers":    tlsSecret(t, "*.tierq-hosts.shop.svc.cluster.local"),
+		"api":      tlsSecret(t, "tierq.shop.svc.cluster.local"),
+	}
+}
+
 // TestChartWithLogin checks the manual's values in each role's pod. No host starts, so no issuer is called.
 func TestChartWithLogin(t *testing.T) {
 	t.Parallel()
@@ -19,9 +45,7 @@ func TestChartWithLogin(t *testing.T) {
 	values := filepath.Join(t.TempDir(), "values.yaml")
 	writeFile(t, values, strings.TrimPrefix(strings.Split(section, "```")[1], "yaml"))
 	c := newCluster(t, values, "secrets.issuers=company,auth.issuers[0].ca=/etc/tierq/issuers/ca.crt")
-	c.secrets = map[string]map[string]string{
-		"operator": {"token": fmt.Sprintf("tierq-%064x", 1)}, "company": tlsSecret(t, "company"),
-	}
+	c.secrets = secretsOfShop(t)
 	full, witness := c.create("tierq-1"), c.create("tierq-witness-101")
 	for _, p := range []*pod{full, witness} {
 		p.run("tierq", "config", "check", p.spec().Args[2])

@@ -30,6 +30,16 @@ type manifest struct {
 		}
 		// PodDisruptionBudget
 		MinAvailable int `yaml:"minAvailable"`
+		// NetworkPolicy
+		Ingress []struct {
+			Ports []struct{ Port string }
+			From  []any
+		}
+		// CronJob
+		ConcurrencyPolicy string `yaml:"concurrencyPolicy"`
+		Job               struct {
+			Spec struct{ Template podTemplate }
+		} `yaml:"jobTemplate"`
 		// StatefulSet
 		ServiceName         string `yaml:"serviceName"`
 		Replicas            int
@@ -55,8 +65,9 @@ type podTemplate struct {
 			Name      string
 			ConfigMap struct{ Name string } `yaml:"configMap"`
 			Secret    struct {
-				Name string `yaml:"secretName"`
-				Mode uint32 `yaml:"defaultMode"`
+				Name  string `yaml:"secretName"`
+				Mode  uint32 `yaml:"defaultMode"`
+				Items []struct{ Key string }
 			}
 			Projected projection
 		}

@@ -62,6 +62,9 @@ secrets:
   operatorToken: ""
   # Files that auth.issuers name, such as a CA. The full hosts have each key as /etc/tierq/issuers/KEY.
   issuers: ""
+# An install with secrets.operatorToken needs secrets.tls. Set this for a fleet that already runs without TLS, if its
+# manifests come from `helm template`. `tierq config check` and `tierq doctor` then warn.
+allowTokensWithoutTLS: false
 
 # Login by JWT, which needs secrets.operatorToken.
 auth:
@@ -75,12 +78,31 @@ auth:
   # Further issuers, as in a host's file.
   issuers: []
 
-# The queue in which the hosts record admin acts. Create the tenant and the queue after the install.
+# The queue in which the hosts record admin acts.
 trail:
   tenant: ""
   queue: ""
-  # Refuse an act whose intent cannot be stored.
+  # The hosts create the tenant and the queue. Otherwise create them after the install.
+  create: false
+  # Refuse an act whose intent cannot be stored. This needs secrets.operatorToken.
   required: false
+
+# A CronJob that runs `tierq snapshot run`: it saves incrementally, verifies and prunes.
+backup:
+  enabled: false
+  # In the time zone of the cluster's controller manager.
+  schedule: "17 2 * * *"
+  keep: 7
+  # Required: an existing PersistentVolumeClaim. The chart does not own it, so `helm uninstall` leaves the backups.
+  claim: ""
+  # An existing Secret whose key `token` has the role backup. Required with secrets.operatorToken.
+  tokenSecret: ""
+  # A run that takes longer is stopped, so that it cannot block the next ones.
+  deadlineSeconds: 43200
+  resources:
+    requests: {cpu: 200m, memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
 
 # Only the fleet's pods reach the Raft and peer ports. The API port is open, and so is egress, as to an issuer.
 networkPolicy:

@@ -1,6 +1,9 @@
-{{/* A StatefulSet's name has at most 52 characters, and the witness adds 8. */}}
+{{/* A StatefulSet's name has at most 52 characters, and the witness adds 8. A Service's name begins with a letter,
+and has no dot. */}}
 {{- define "tierq.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-tierq" .Release.Name) (contains "tierq" .Release.Name) -}}
+{{- if not (regexMatch "^[a-z]" $name) }}{{ $name = printf "tierq-%s" .Release.Name }}{{ end -}}
+{{- $name = replace "." "-" $name -}}
 {{- if gt (len $name) 44 }}{{ fail (printf "%s has more than 44 characters: shorten the release's name" $name) }}{{ end -}}
 {{- $name -}}
 {{- end }}

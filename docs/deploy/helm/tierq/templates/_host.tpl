@@ -33,11 +33,13 @@ auth:
   issuers: {{- toYaml $issuers | nindent 4 }}
 {{- else if $secrets.operatorToken }}
 auth: {required: true, operator_token_file: /etc/tierq/operator/token}
+{{- else if and $full $secrets.apiTLS }}
+auth: {required: false}
 {{- end }}
 {{- $trail := $top.Values.trail | default dict }}
-{{- if and $full (or $trail.tenant $trail.queue $trail.required) }}
-{{- if not (and $trail.tenant $trail.queue) }}{{ fail "trail: name both trail.tenant and trail.queue" }}{{ end }}
-trail: {{- toYaml $trail | nindent 2 }}
+{{- if and $full $trail.queue }}
+{{- /* An older image does not know the key create. */}}
+trail: {{- toYaml (ternary $trail (omit $trail "create") ($trail.create | default false)) | nindent 2 }}
 {{- end }}
 hosts:
 {{- range $role := list "full" "witness" }}
@@ -57,10 +59,6 @@ hosts:
     api: {{ ternary (printf "%s:7188" $name) "none" $top.Values.directClients }}
     {{- end }}
 {{- end }}
-{{- end }}
-{{- range $key := list "host" "hosts" "single" "data" "admin" "insecure" "listen" "forward_consumers" "tls" "api_tls"
-  "auth" "stop" "trail" }}
-{{- if hasKey $top.Values.config $key }}{{ fail (printf "config.%s: the chart sets this key: remove it" $key) }}{{ end }}
 {{- end }}
 {{- with $top.Values.config }}
 {{ toYaml . }}

@@ -1,6 +1,4 @@
-{{- if lt (add .Values.full.replicas .Values.witness.replicas) 3 }}
-{{- fail "two full hosts need a witness: set witness.replicas=1 or full.replicas=3" }}
-{{- end -}}
+{{- include "tierq.checkValues" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

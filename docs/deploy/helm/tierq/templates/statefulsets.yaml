@@ -1,6 +1,4 @@
 {{- $name := include "tierq.name" . }}
-{{- $repository := required "image.repository: name where you have pushed the image" .Values.image.repository }}
-{{- $tag := required "image.tag: name the tag of the image" .Values.image.tag }}
 {{- $stop := include "tierq.stop" . | fromJson }}
 {{- include "tierq.refuseRolloutWhileDown" . }}
 {{- range $role := list "full" "witness" }}
@@ -47,25 +45,8 @@ spec:
         checksum/config: {{ include "tierq.hostFile" $of | sha256sum | quote }}
         {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "tierq.podSpec" $ | nindent 6 }}
       terminationGracePeriodSeconds: {{ ternary (add $stop.copy $stop.pause 15) 60 $full }}
-      {{- with $.Values.priorityClassName }}
-      priorityClassName: {{ . | quote }}
-      {{- end }}
-      {{- with $.Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . | quote }}
-        {{- end }}
-      {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       {{- with $set.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -88,8 +69,7 @@ spec:
             matchLabels: {{- include "tierq.selector" $ | nindent 14 }}
       containers:
         - name: tierq
-          image: {{ printf "%s:%s" $repository $tag | quote }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "tierq.container" $ | nindent 10 }}
           args: [{{ ternary "serve" "witness" $full }}, --config, /etc/tierq/config/{{ $role }}.yaml]
           env:
             - name: TIERQ_HOST
@@ -132,10 +112,6 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           resources: {{- toYaml $set.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/tierq/config, readOnly: true}
