@@ -26,6 +26,8 @@ func TestChartRefusesWhatAHostWould(t *testing.T) {
 		return secure + strings.ReplaceAll(fields, "@", "auth.issuers["+n+"].")
 	}
 	render(t, issuer("0", ",@rules[0].role=operator,@rules[0].tenant="))
+	const operators = ",@rules[1].claim=sub,@rules[1].role=operator,@rules[1].value="
+	render(t, issuer("0", operators+"other,@audience_claim=client_id,@choose_tenant=true"))
 	for values, want := range map[string]string{
 		"secrets.operatorToken=operator":                 "set secrets.tls",
 		trail + "trail.required=true":                    "set secrets.operatorToken",
@@ -45,6 +47,7 @@ func TestChartRefusesWhatAHostWould(t *testing.T) {
 		issuer("0", ",@jwks_file=keys.json"):             "is not in the pod",
 		issuer("0", ",@jwks_file=a,@ca=b"):               "the host fetches nothing",
 		issuer("0", "") + "," + issuer("1", ""):          "is listed twice",
+		issuer("0", operators+"v*"):                      "move that rule to the top",
 		"backup.enabled=true":                            "backup.claim: name",
 		secure + "backup.enabled=true,backup.claim=some": "backup.tokenSecret",
 	} {

@@ -31,6 +31,7 @@
 {{- if hasKey $seen $key }}{{ fail (printf "auth: the %s is listed twice: join the rules" $key) }}{{ end }}
 {{- $_ := set $seen $key true }}
 {{- include "tierq.checkIssuer" (dict "issuer" $issuer "secrets" $secrets) }}
+{{- if not $.Release.IsUpgrade }}{{ include "tierq.checkRuleOrder" $issuer }}{{ end }}
 {{- end }}
 {{- end }}
 
@@ -39,11 +40,12 @@
 {{- $i := .issuer }}
 {{- $at := printf "auth: issuer %q" $i.issuer }}
 {{- $url := $i.jwks_url | default $i.issuer }}
+{{- $safeURL := "^(https://[^/@: ][^/@ ]*|http://(localhost|127[.0-9]+)(:[0-9]+)?)(/|$)" }}
 {{- if and $i.jwks_file (or $i.jwks_url $i.ca $i.token_file) }}
 {{- fail (printf "%s: with jwks_file the host fetches nothing: remove jwks_url, ca and token_file" $at) }}
 {{- else if and $i.token_file (not $i.jwks_url) }}
 {{- fail (printf "%s: token_file needs jwks_url, which is the only address that gets the token" $at) }}
-{{- else if not (or $i.jwks_file (regexMatch "^(https://[^/@: ][^/@ ]*|http://(localhost|127[.0-9]+)(:[0-9]+)?)(/|$)" $url)) }}
+{{- else if not (or $i.jwks_file (regexMatch $safeURL $url)) }}
 {{- fail (printf "%s: %q is not an https:// URL: correct it, or set jwks_url or jwks_file" $at $url) }}
 {{- end }}
 {{- range $path := compact (list $i.jwks_file $i.ca $i.token_file) }}
@@ -60,6 +62,28 @@
 {{- fail (printf "%s: add its tenant, which only the roles operator and backup may leave out" $at) }}
 {{- else if and (has "backup" $roles) (ne ($rule.tenant | default "default") "default") }}
 {{- fail (printf "%s: the role backup saves all tenants: remove its tenant" $at) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The first matching rule chooses the tenant, so a tenant's rule can hide a later one for operators. */}}
+{{- define "tierq.checkRuleOrder" -}}
+{{- $singleValued := list "oid" "tid" "sub" "preferred_username" "upn" "email" "client_id" "azp" "appid" }}
+{{- $earlier := list }}
+{{- range $rule := .rules }}
+{{- if contains "operator" ($rule.role | default "" | lower) }}
+{{- range $e := $earlier }}
+{{- $overlap := or (eq $e.value $rule.value)
+  (and (hasSuffix "*" $e.value) (hasPrefix (trimSuffix "*" $e.value) $rule.value))
+  (and (hasSuffix "*" $rule.value) (hasPrefix (trimSuffix "*" $rule.value) $e.value)) }}
+{{- $apart := and (eq $e.claim $rule.claim) (has $e.claim $singleValued) (not $overlap) }}
+{{- if and (not $apart) (ne ($e.tenant | default "default") ($rule.tenant | default "default")) }}
+{{- fail (printf "auth: the rule for %s=%s hides the operators' rule for %s=%s: move that rule to the top"
+  $e.claim $e.value $rule.claim $rule.value) }}
+{{- end }}
+{{- end }}
+{{- else }}
+{{- $earlier = append $earlier $rule }}
 {{- end }}
 {{- end }}
 {{- end }}
