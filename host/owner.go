@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
@@ -52,4 +53,18 @@ func KnownHosts(dataDir string) ([]catalog.Host, error) {
 		return nil, nil // Open warns of a damaged copy, and does without.
 	}
 	return v.Hosts(), nil
+}
+
+// AgeAtStart returns how long the host of a data directory had been in its fleet at its last start: the time from the
+// last write of its identity to that of its lock. Both times are the file system's, whose clock may be another one.
+func AgeAtStart(dir string) (time.Duration, error) {
+	joined, err := os.Stat(filepath.Join(dir, datadir.IdentityFile))
+	if err != nil {
+		return 0, err
+	}
+	started, err := os.Stat(filepath.Join(dir, datadir.LockFile))
+	if err != nil {
+		return 0, err
+	}
+	return max(started.ModTime().Sub(joined.ModTime()), 0), nil
 }

@@ -141,6 +141,8 @@ type Config struct {
 
 	doubts []string // what is ambiguous in the file
 
+	dev bool // the host is one of `tierq dev` or of nodetest
+
 	wall func() time.Time // nil: the machine's; a test's
 
 	// growthAt, if not nil, is called by a test's host that drives a growth, at each of its steps.

@@ -64,7 +64,7 @@ func (c *DevConfig) onePort() bool { return !address.Loopback(c.API) }
 func (c *DevConfig) hostConfig(h HostConfig, hosts []HostConfig) Config {
 	cfg := Config{
 		Host: h.ID, Data: filepath.Join(c.Dir, "host-"+itoa(h.ID)), Hosts: slices.Clone(hosts), Admin: "127.0.0.1:0",
-		Log: c.Log, Version: c.Version, Listen: Listen{API: h.API},
+		Log: c.Log, Version: c.Version, Listen: Listen{API: h.API}, dev: true,
 		BrowserAllow: strings.Fields(strings.ReplaceAll(c.BrowserAllow, ",", " ")),
 	}
 	if h.ID == 1 {

@@ -159,8 +159,11 @@ func (r IssuerRule) checked() (login.Rule, error) {
 	if out.Grants, err = api.ParseGrants(r.Allow); err != nil {
 		return out, fmt.Errorf("allow: %w", err)
 	}
-	if out.Roles&api.RoleOperator != 0 {
+	if out.Roles&(api.RoleOperator|api.RoleBackup) != 0 {
 		out.Tenant = cmp.Or(out.Tenant, catalog.DefaultTenant)
+	}
+	if out.Roles&api.RoleBackup != 0 && out.Tenant != catalog.DefaultTenant {
+		return out, errors.New("tenant: the role backup saves the queues of all tenants: leave the key out")
 	}
 	return out, checkTenantKey(out.Tenant)
 }

@@ -278,6 +278,7 @@ func (n *Node) serve(ls Listeners) {
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
 		n.stops.Mount()
+		n.expectBackups()
 		n.probes.collector.Add("quotas", n.quotas)
 		n.probes.collector.Add("tenants", totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
@@ -285,7 +286,8 @@ func (n *Node) serve(ls Listeners) {
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
 			Messages: find, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
-			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
+			RecordBackup: n.member.RecordBackup,
+			Backend:      n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,

@@ -9,7 +9,9 @@ import (
 
 func init() {
 	testseam.Open = func(config any, log *zap.Logger, adjust func(*host.Config)) (*testseam.Host, error) {
-		n, err := open(config.(Config), Listeners{}, log, adjust)
+		cfg := config.(Config)
+		cfg.dev = true
+		n, err := open(cfg, Listeners{}, log, adjust)
 		if err != nil {
 			return nil, err
 		}

@@ -106,7 +106,8 @@ func tokenCreate(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().StringSliceVar(&t.Roles, "role", nil,
-		"roles of the token: produce, consume, admin (the whole tenant) or operator (the whole fleet)")
+		"roles of the token: produce, consume, admin (the whole tenant), operator (the whole fleet) or backup "+
+			"(only saves, all tenants)")
 	terms.add(c)
 	c.Flags().StringVar(&t.Name, "name", "", "name that says what the token is for")
 	c.Flags().BoolVar(&t.Sqs, "sqs", false, tokenSQSHelp)

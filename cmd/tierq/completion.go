@@ -47,7 +47,7 @@ var flagWords = withOptionWords(map[string][]string{
 	"output": {"body", "json"},
 	"state":  {"ready", "in-flight", "retrying", "delayed", "blocked", "dead", "finished"},
 	"start":  {"earliest", "latest"},
-	"role":   {"produce", "consume", "admin", "operator"},
+	"role":   {"produce", "consume", "admin", "operator", "backup"},
 	"log":    {"debug", "info", "warn", "error"},
 })
 

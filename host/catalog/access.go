@@ -24,17 +24,24 @@ const (
 	RoleAdmin Roles = 4
 	// RoleOperator does everything, also to the fleet: its hosts, tenants, tokens, backups.
 	RoleOperator Roles = 8
+	// RoleBackup saves the queues of all tenants, and records the backup. It needs LevelKeep, so no host that would
+	// ignore the bit ever reads it.
+	RoleBackup Roles = 32
 
-	allRoles = RoleProduce | RoleConsume | RoleAdmin | RoleOperator
+	allRoles = RoleProduce | RoleConsume | RoleAdmin | RoleOperator | RoleBackup
 )
 
-var roleNames = [...]string{"produce", "consume", "admin", "operator"}
+// roleNames names the roleBits.
+var (
+	roleNames = [...]string{"produce", "consume", "admin", "operator", "backup"}
+	roleBits  = [len(roleNames)]Roles{RoleProduce, RoleConsume, RoleAdmin, RoleOperator, RoleBackup}
+)
 
 // Names returns the names of the roles in r.
 func (r Roles) Names() []string {
 	var out []string
 	for i, name := range roleNames {
-		if r&(1<<i) != 0 {
+		if r&roleBits[i] != 0 {
 			out = append(out, name)
 		}
 	}
@@ -49,7 +56,7 @@ func ParseRoles(names []string) (Roles, error) {
 		if i < 0 {
 			return 0, fmt.Errorf("role %q: it is one of %s", clip(name), strings.Join(roleNames[:], ", "))
 		}
-		r |= 1 << i
+		r |= roleBits[i]
 	}
 	if r == 0 {
 		return 0, fmt.Errorf("a token needs a role: one of %s", strings.Join(roleNames[:], ", "))
@@ -234,6 +241,8 @@ func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
 		return false, refuse(code.InvalidArgument, "a token needs an id, roles, and a name of at most %d bytes", MaxDomainBytes)
 	case t.Roles.checkMark() != nil:
 		return false, t.Roles.checkMark()
+	case checkBackupRole(t) != nil:
+		return false, checkBackupRole(t)
 	case s.d.checkTerms(t) != nil:
 		return false, s.d.checkTerms(t)
 	case !known || t.Tenant == StagingTenant:

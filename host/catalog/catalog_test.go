@@ -446,6 +446,9 @@ func golden() map[string][]byte {
 		"put-hold":        Encode(&PutHold{goldenHold}),
 		"end-hold":        Encode(&EndHold{3, 7}),
 		"view-holds":      EncodeView(goldenHolds(v)),
+		"record-backup":   Encode(&RecordBackup{1_800_000_000_000}),
+		"view-backup":     EncodeView(goldenBackup(v)),
+		"create-saver":    Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "default", Roles: RoleBackup}}),
 		"view-redrives":   EncodeView(goldenRedrives(v)),
 		"create-limited":  Encode(&CreateAccessToken{limitedToken}),
 		"start-limited":   Encode(&StartTask{limitedTask()}),
@@ -562,6 +565,7 @@ func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view-tasks"])
 	f.Add(golden()["view-redrives"])
 	f.Add(golden()["view-holds"])
+	f.Add(golden()["view-backup"])
 	f.Add(golden()["view-layouts"])
 	f.Add(golden()["view-terms"])
 	f.Fuzz(func(t *testing.T, b []byte) {

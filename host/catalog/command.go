@@ -10,7 +10,7 @@ import (
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
 // *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair,
-// *StartRedrive, *ReportRedrives, *PutHold, *EndHold.
+// *StartRedrive, *ReportRedrives, *PutHold, *EndHold, *RecordBackup.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -65,6 +65,8 @@ const (
 
 	tagPutHold = 51
 	tagEndHold = 52
+
+	tagRecordBackup = 53
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -242,6 +244,8 @@ func (d *decoder) command(tag uint8) Command {
 		return &PutHold{Hold: d.hold()}
 	case tagEndHold:
 		return &EndHold{ID: d.u64(), Renewed: d.u64()}
+	case tagRecordBackup:
+		return &RecordBackup{BeganMs: d.u64()}
 	case tagSetLabels:
 		return &SetLabels{QueueID: d.u64(), Version: d.u64(), Labels: d.labels()}
 	case tagConfigureQueue:

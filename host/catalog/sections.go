@@ -29,6 +29,7 @@ const (
 	sectionRedrives     = 37
 	sectionTaskGrants   = 38
 	sectionHolds        = 39
+	sectionBackup       = 40
 )
 
 // section is one of them, encoded.
@@ -61,6 +62,7 @@ func (d *data) sections() []section {
 		{sectionRedrives, listTable(&d.redrives, func(e *encoder, all []Redrive) { encodeEach(e, all, e.redrive) })},
 		{sectionTaskGrants, d.encodedTaskGrants()},
 		{sectionHolds, list(d.holds, func(e *encoder, _ uint64, h Hold) { e.hold(h) })},
+		{sectionBackup, d.encodedBackup()},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -152,6 +154,10 @@ func (d *decoder) section(tag uint16, out *data) {
 		unlistEach(d, 4+redriveBytes, func() uint64 { return d.redrivesOfQueue(out) })
 	case sectionHolds:
 		unlist(d, holdBytes, out.holds, func() (uint64, Hold) { h := d.hold(); return h.ID, h })
+	case sectionBackup:
+		if out.backupMs = d.u64(); out.backupMs == 0 {
+			d.err = errMalformed
+		}
 	case sectionLabels:
 		d.queueLabels(out)
 	case sectionTenantLimits:

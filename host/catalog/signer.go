@@ -76,8 +76,11 @@ func (r Roles) checkMark() *refusal {
 
 // knownRoles are the bits that a token may have at the catalog's level.
 func (d *data) knownRoles() Roles {
-	if d.level < LevelLabels {
-		return allRoles
+	switch {
+	case d.level < LevelLabels:
+		return allRoles &^ RoleBackup
+	case d.level < LevelKeep:
+		return allRoles&^RoleBackup | MarkSQS
 	}
 	return allRoles | MarkSQS
 }

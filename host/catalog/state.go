@@ -36,6 +36,7 @@ type data struct {
 	nextShard uint64
 	nextQueue uint64
 	newLayout Layout // of new queues; zero: the hosts decide
+	backupMs  uint64 // when the last recorded backup began; 0: never
 
 	queues       table[uint64, *Queue] // by id
 	placements   table[uint64, Placement]
@@ -178,6 +179,8 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.putHold(c)
 	case *EndHold:
 		return s.endHold(c)
+	case *RecordBackup:
+		return s.recordBackup(c)
 	case *SetLabels:
 		return s.setLabels(c)
 	case *Replicate:

@@ -21,6 +21,8 @@ const (
 	RoleConsume  Role = 2
 	RoleAdmin    Role = 4
 	RoleOperator Role = 8
+	// RoleBackup makes the savingCalls, in any tenant.
+	RoleBackup Role = 32
 )
 
 // Caller is the bearer of a token.
@@ -106,6 +108,18 @@ var needed = map[string]Role{
 	tierqv1connect.CheckServiceShardDiffProcedure:          RoleAdmin,
 }
 
+// savingCalls are all that a backup needs. RoleBackup suffices for them, beside the role that they otherwise take.
+var savingCalls = map[string]bool{
+	tierqv1connect.StatusServiceFleetStatusProcedure:     true,
+	tierqv1connect.AccessServiceListTenantsProcedure:     true,
+	tierqv1connect.AccessServiceListTokensProcedure:      true,
+	tierqv1connect.QueueServiceListQueuesProcedure:       true,
+	tierqv1connect.SnapshotServiceSnapshotQueueProcedure: true,
+	tierqv1connect.SnapshotServiceSaveShardProcedure:     true,
+	tierqv1connect.BackupServiceHoldLettersProcedure:     true,
+	tierqv1connect.BackupServiceRecordBackupProcedure:    true,
+}
+
 var roleNames = map[Role]string{
 	RoleProduce: "produce", RoleConsume: "consume", RoleProduce | RoleConsume: "produce or consume", RoleAdmin: "admin",
 }
@@ -178,12 +192,12 @@ func (d Door) authorize(r *http.Request) (Bearer, *code.Error) {
 	if caller.Roles&RoleAdmin != 0 {
 		caller.Roles |= RoleProduce | RoleConsume
 	}
-	operator := caller.Roles&RoleOperator != 0
-	if caller.Roles&role == 0 && !operator {
+	fleetWide := caller.Roles&RoleOperator != 0 || caller.Roles&RoleBackup != 0 && savingCalls[r.URL.Path]
+	if caller.Roles&role == 0 && !fleetWide {
 		return caller, code.New(code.NotPermitted, "the token lacks the role for this: %s", name)
 	}
 	if tenant := r.Header.Get(tenantHeader); tenant != "" && tenant != caller.Tenant {
-		if !operator {
+		if !fleetWide {
 			return caller, code.New(code.NotPermitted, "the token is for another tenant: only an operator's token "+
 				"may name a tenant")
 		}

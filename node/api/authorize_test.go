@@ -27,6 +27,7 @@ var operatorsOnly = map[string]bool{
 	"/tierq.v1.ReplicationService/Replicate":    true,
 	"/tierq.v1.LayoutService/ChangeFleetLayout": true,
 	"/tierq.v1.BackupService/HoldLetters":       true,
+	"/tierq.v1.BackupService/RecordBackup":      true,
 	"/tierq.v1.LayoutService/PauseRepair":       true,
 }
 
@@ -62,6 +63,29 @@ func testEveryCallHasARole(t *testing.T) {
 	for procedure := range needed {
 		require.False(t, operatorsOnly[procedure], procedure)
 	}
+}
+
+// The role backup makes the calls of a save in every tenant, and gives no other role a second tenant.
+func TestBackupRoleOnlySaves(t *testing.T) {
+	allowed := func(roles Role, tenant string) (names []string) {
+		for procedure, m := range everyProcedure {
+			bearers := func(string) (Caller, bool) { return Caller{"default", roles}, true }
+			next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				names = append(names, string(m.Name()))
+			})
+			r := httptest.NewRequest(http.MethodPost, procedure, nil)
+			r.Header.Set("Authorization", "Bearer good")
+			r.Header.Set(tenantHeader, tenant)
+			Authorize(bearers, func(code.Code) {}, next).ServeHTTP(httptest.NewRecorder(), r)
+		}
+		return names
+	}
+	saving := []string{"FleetStatus", "HoldLetters", "ListQueues", "ListTenants", "ListTokens", "RecordBackup",
+		"SaveShard", "SnapshotQueue"}
+	require.ElementsMatch(t, saving, allowed(RoleBackup, ""))
+	require.ElementsMatch(t, saving, allowed(RoleBackup, "acme"))
+	require.ElementsMatch(t, saving, allowed(RoleBackup|RoleAdmin, "acme"))
+	require.False(t, Rights{Roles: RoleAdmin}.Has(RoleBackup))
 }
 
 func passes(t *testing.T, caller Caller, procedure string) bool {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -13,11 +14,20 @@ import (
 // maxHeldQueues is the bound of the catalog.
 const maxHeldQueues = 64
 
+// maxBackupAge bounds how long a recorded backup may have taken.
+const maxBackupAge = 30 * 24 * time.Hour
+
 // HoldFunc answers a checked call of HoldLetters.
 type HoldFunc func(ctx context.Context, m *tierqv1.HoldLettersRequest) (since uint64, _ error)
 
+// RecordBackupFunc answers a checked call of RecordBackup.
+type RecordBackupFunc func(ctx context.Context, m *tierqv1.RecordBackupRequest) error
+
 // backupService implements tierq.v1.BackupService.
-type backupService struct{ hold HoldFunc }
+type backupService struct {
+	hold   HoldFunc
+	record RecordBackupFunc
+}
 
 func (s backupService) HoldLetters(ctx context.Context,
 	req *connect.Request[tierqv1.HoldLettersRequest]) (*connect.Response[tierqv1.HoldLettersResponse], error) {
@@ -35,4 +45,15 @@ func (s backupService) HoldLetters(ctx context.Context,
 	}
 	since, err := s.hold(ctx, req.Msg)
 	return route.Answer(&tierqv1.HoldLettersResponse{Since: since}, err)
+}
+
+func (s backupService) RecordBackup(ctx context.Context,
+	req *connect.Request[tierqv1.RecordBackupRequest]) (*connect.Response[tierqv1.RecordBackupResponse], error) {
+	if req.Msg.GetAgeMs() > uint64(maxBackupAge.Milliseconds()) {
+		return nil, code.New(code.InvalidArgument, "age_ms: it is more than 30 days: take a new backup")
+	}
+	if s.record == nil {
+		return nil, code.New(code.LimitReached, "this listener cannot record a backup: call the API of a full host")
+	}
+	return route.Answer(&tierqv1.RecordBackupResponse{}, s.record(ctx, req.Msg))
 }

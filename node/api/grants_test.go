@@ -106,7 +106,7 @@ func TestEveryAdminCallReadsOrChanges(t *testing.T) {
 		ImportChunk MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition
 		RedriveDeadLetters ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue
-		ResumeSchedule RevokeToken RunSchedule StartRedrive`)
+		RecordBackup ResumeSchedule RevokeToken RunSchedule StartRedrive`)
 	var recorded []string
 	for procedure, m := range everyProcedure {
 		if !isAct(procedure) {

@@ -65,6 +65,8 @@ type HostList struct {
 	// NewReplicas and NewWitnesses are the layout of new queues.
 	NewReplicas, NewWitnesses uint32
 	PartitionsChanging        uint32
+	// Backup is nil if the host cannot tell.
+	Backup *tierqv1.BackupStatus
 }
 
 // HostDetail is one host.
@@ -130,6 +132,7 @@ func (l HostList) Proto() *tierqv1.ListHostsResponse {
 	out := &tierqv1.ListHostsResponse{
 		Moves: protoMoves(l.Moves), RepairAfterMs: uint64(l.RepairAfter.Milliseconds()), Repairs: l.Repairs,
 		NewReplicas: l.NewReplicas, NewWitnesses: l.NewWitnesses, PartitionsChanging: l.PartitionsChanging,
+		Backup: l.Backup,
 	}
 	for _, h := range l.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.FleetHost{

@@ -25,7 +25,7 @@ type Rights struct {
 
 // Has reports whether the caller has a role, or a role that includes it.
 func (r Rights) Has(role Role) bool {
-	return r.Roles&(role|RoleOperator) != 0 || r.Roles&RoleAdmin != 0 && role != RoleOperator
+	return r.Roles&(role|RoleOperator) != 0 || r.Roles&RoleAdmin != 0 && role != RoleOperator && role != RoleBackup
 }
 
 type rightsKey struct{}

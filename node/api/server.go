@@ -60,7 +60,7 @@ type Server struct {
 
 	replication replicationService
 	layouts     Layouts
-	hold        HoldFunc
+	backups     backupService
 	schedules   Schedules
 	search      SearchFunc
 	messages    Messages
@@ -89,8 +89,9 @@ type Options struct {
 	Credentials func(token string) (accessKeyID, secret string)
 	// Replicate serves ReplicationService; nil leaves that service out.
 	Replicate ReplicateFunc
-	// Hold serves BackupService; nil refuses its calls.
-	Hold HoldFunc
+	// Hold and RecordBackup serve BackupService; nil refuses the call.
+	Hold         HoldFunc
+	RecordBackup RecordBackupFunc
 	// Layouts serves LayoutService; nil leaves that service out.
 	Layouts Layouts
 	// Schedules serves ScheduleService; nil leaves that service out.
@@ -137,7 +138,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.hold = o.Hold
+	s.backups = backupService{o.Hold, o.RecordBackup}
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
@@ -208,7 +209,7 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewStatusServiceHandler(statusService{s}, opts...))
 	mux.Handle(tierqv1connect.NewFleetServiceHandler(fleetService{s}, opts...))
 	mux.Handle(tierqv1connect.NewAccessServiceHandler(accessService{s}, opts...))
-	mux.Handle(tierqv1connect.NewBackupServiceHandler(backupService{s.hold}, opts...))
+	mux.Handle(tierqv1connect.NewBackupServiceHandler(s.backups, opts...))
 	mux.Handle(tierqv1connect.NewSnapshotServiceHandler(snapshotService{s}, opts...))
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
 	if s.checks != nil {

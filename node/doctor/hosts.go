@@ -104,6 +104,7 @@ func (e *Examination) Hosts(l *tierqv1.ListHostsResponse) {
 	e.moves(l.Moves)
 	e.clocks(l.Hosts)
 	e.hostAddresses(l.Hosts)
+	e.backups(l.Backup)
 }
 
 // clocks compares the clocks of the hosts that are heard of.

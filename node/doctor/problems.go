@@ -89,6 +89,7 @@ const (
 	deadLetterLoop
 	lettersParked
 	lookAheadFull
+	backupOverdue
 	comparisonOverdue
 	digestsUnproven
 	problemCount
@@ -669,6 +670,13 @@ var problems = [problemCount]description{
 		many: "stuck messages block {n} whole groups",
 		remedy: "Messages that wait for a time or for their key fill the group's look-ahead, so no later message is " +
 			"delivered. `tierq group explain QUEUE GROUP` names the first of them.",
+	},
+	backupOverdue: {
+		check: "backup", result: Warn,
+		one:  "the fleet has no recent backup",
+		many: "{n} fleets have no recent backup",
+		remedy: "Schedule backups, for example with `systemctl enable --now tierq-backup.timer`. If they are " +
+			"scheduled already, the job's log says why it fails; see RB-25 of the runbook.",
 	},
 	comparisonOverdue: {
 		check: "checkpoints", result: Warn, perReplica: true,

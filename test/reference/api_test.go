@@ -115,6 +115,10 @@ func role(m protoreflect.MethodDescriptor) string {
 		return passed
 	}
 	switch produce, consume := passes(api.RoleProduce), passes(api.RoleConsume); {
+	case produce && consume && passes(api.RoleBackup):
+		return "produce, consume or backup"
+	case passes(api.RoleBackup):
+		return "backup"
 	case produce && consume:
 		return "produce or consume"
 	case produce:

@@ -17,7 +17,11 @@ const firstReportPoll = 10 * time.Millisecond
 // raiseFor raises the catalog's level ahead of a command whose rules depend on the level, if every host understands
 // that level. Until then the command goes by the old rules, or is refused if it has no old form.
 func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
-	if create, ok := command.(*catalog.CreateAccessToken); ok && create.Token.HasTerms() {
+	create, ok := command.(*catalog.CreateAccessToken)
+	if ok && create.Token.Roles&catalog.RoleBackup != 0 {
+		return c.requireLevel(ctx, catalog.LevelKeep, "the role backup")
+	}
+	if ok && create.Token.HasTerms() {
 		return c.requireLevel(ctx, catalog.LevelGrants, "tokens with grants or an expiry")
 	}
 	if o := optionsOf(command); o.Level() != 0 {
@@ -36,6 +40,8 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 		return c.requireLevel(ctx, catalog.LevelRedrives, "redrives in the fleet")
 	case *catalog.PutHold, *catalog.EndHold:
 		return c.requireLevel(ctx, catalog.LevelKeep, "holds for backups")
+	case *catalog.RecordBackup:
+		return c.requireLevel(ctx, catalog.LevelKeep, "records of backups")
 	case *catalog.PutTenant:
 		tenant, needed = command.Tenant.Name, command.Tenant.Limits != catalog.Limits{}
 	case *catalog.CreateQueue, *catalog.GrowQueue, *catalog.MoveQueue:

@@ -33,6 +33,7 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	}
 	out := api.HostList{
 		RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout)),
+		Backup: hs.BackupStatus(v),
 	}
 	out.NewReplicas, out.NewWitnesses = Layout(v, hs.raft.DownHosts())
 	inUse := v.Load()

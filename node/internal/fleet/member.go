@@ -31,9 +31,10 @@ type Member struct {
 	started time.Time
 	closing atomic.Bool
 
-	addressing atomic.Pointer[addressing]
-	lobby      partition.Lobby
-	coldReads  bounded.Group // of receives
+	addressing   atomic.Pointer[addressing]
+	backupsSince atomic.Pointer[time.Time] // nil: no backups are expected
+	lobby        partition.Lobby
+	coldReads    bounded.Group // of receives
 
 	mu      sync.RWMutex
 	parts   map[uint64]*partition.Partition // in service, by shard

@@ -26,7 +26,7 @@ func bearerBy(rules []Rule, claims claimSet, tenant string) (b api.Bearer) {
 			b.Tenant, b.Roles, b.Grants = r.Tenant, b.Roles|r.Roles, b.Grants.Join(r.Grants)
 		}
 	}
-	if b.Grants == "" || b.Roles&(api.RoleAdmin|api.RoleOperator) != 0 {
+	if b.Grants == "" || b.Roles&(api.RoleAdmin|api.RoleOperator|api.RoleBackup) != 0 {
 		b.Grants = ""
 		return b
 	}

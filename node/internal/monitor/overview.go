@@ -42,6 +42,7 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 		l := s.members()
 		out.Moves, out.RepairAfterMs, out.Repairs = l.Moves[:min(len(l.Moves), maxMoves)], l.RepairAfterMs, l.Repairs
 		out.NewReplicas, out.NewWitnesses, out.PartitionsChanging = l.NewReplicas, l.NewWitnesses, l.PartitionsChanging
+		out.Backup = l.Backup
 	}
 	return out, nil
 }

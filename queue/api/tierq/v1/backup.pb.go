@@ -138,6 +138,161 @@ func (x *HoldLettersResponse) GetSince() uint64 {
 	return 0
 }
 
+type RecordBackupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The fleet that was saved. Another fleet refuses the call.
+	FleetId string `protobuf:"bytes,1,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
+	// How long ago the backup began, at most 30 days. The host subtracts this from its own clock.
+	AgeMs         uint64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordBackupRequest) Reset() {
+	*x = RecordBackupRequest{}
+	mi := &file_tierq_v1_backup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordBackupRequest) ProtoMessage() {}
+
+func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_backup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
+func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_backup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RecordBackupRequest) GetFleetId() string {
+	if x != nil {
+		return x.FleetId
+	}
+	return ""
+}
+
+func (x *RecordBackupRequest) GetAgeMs() uint64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+type RecordBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordBackupResponse) Reset() {
+	*x = RecordBackupResponse{}
+	mi := &file_tierq_v1_backup_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordBackupResponse) ProtoMessage() {}
+
+func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_backup_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
+func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_backup_proto_rawDescGZIP(), []int{3}
+}
+
+// BackupStatus says how long the fleet has been without a backup.
+type BackupStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the last recorded backup began. 0 means that none was ever recorded.
+	LastUnixMs uint64 `protobuf:"varint,1,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
+	// The distance between last_unix_ms and the answering host's clock. Without a backup, the time since that host
+	// joined the fleet.
+	AgeMs uint64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// The fleet has queues, and age_ms is above 36 hours.
+	Overdue       bool `protobuf:"varint,3,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupStatus) Reset() {
+	*x = BackupStatus{}
+	mi := &file_tierq_v1_backup_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupStatus) ProtoMessage() {}
+
+func (x *BackupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_backup_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
+func (*BackupStatus) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_backup_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BackupStatus) GetLastUnixMs() uint64 {
+	if x != nil {
+		return x.LastUnixMs
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetAgeMs() uint64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
 var File_tierq_v1_backup_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_backup_proto_rawDesc = "" +
@@ -150,9 +305,19 @@ const file_tierq_v1_backup_proto_rawDesc = "" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x10\n" +
 	"\x03end\x18\x04 \x01(\bR\x03end\"+\n" +
 	"\x13HoldLettersResponse\x12\x14\n" +
-	"\x05since\x18\x01 \x01(\x04R\x05since2[\n" +
+	"\x05since\x18\x01 \x01(\x04R\x05since\"G\n" +
+	"\x13RecordBackupRequest\x12\x19\n" +
+	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x04R\x05ageMs\"\x16\n" +
+	"\x14RecordBackupResponse\"a\n" +
+	"\fBackupStatus\x12 \n" +
+	"\flast_unix_ms\x18\x01 \x01(\x04R\n" +
+	"lastUnixMs\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x04R\x05ageMs\x12\x18\n" +
+	"\aoverdue\x18\x03 \x01(\bR\aoverdue2\xaa\x01\n" +
 	"\rBackupService\x12J\n" +
-	"\vHoldLetters\x12\x1c.tierq.v1.HoldLettersRequest\x1a\x1d.tierq.v1.HoldLettersResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
+	"\vHoldLetters\x12\x1c.tierq.v1.HoldLettersRequest\x1a\x1d.tierq.v1.HoldLettersResponse\x12M\n" +
+	"\fRecordBackup\x12\x1d.tierq.v1.RecordBackupRequest\x1a\x1e.tierq.v1.RecordBackupResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
 
 var (
 	file_tierq_v1_backup_proto_rawDescOnce sync.Once
@@ -166,16 +331,21 @@ func file_tierq_v1_backup_proto_rawDescGZIP() []byte {
 	return file_tierq_v1_backup_proto_rawDescData
 }
 
-var file_tierq_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_tierq_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_tierq_v1_backup_proto_goTypes = []any{
-	(*HoldLettersRequest)(nil),  // 0: tierq.v1.HoldLettersRequest
-	(*HoldLettersResponse)(nil), // 1: tierq.v1.HoldLettersResponse
+	(*HoldLettersRequest)(nil),   // 0: tierq.v1.HoldLettersRequest
+	(*HoldLettersResponse)(nil),  // 1: tierq.v1.HoldLettersResponse
+	(*RecordBackupRequest)(nil),  // 2: tierq.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil), // 3: tierq.v1.RecordBackupResponse
+	(*BackupStatus)(nil),         // 4: tierq.v1.BackupStatus
 }
 var file_tierq_v1_backup_proto_depIdxs = []int32{
 	0, // 0: tierq.v1.BackupService.HoldLetters:input_type -> tierq.v1.HoldLettersRequest
-	1, // 1: tierq.v1.BackupService.HoldLetters:output_type -> tierq.v1.HoldLettersResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
+	2, // 1: tierq.v1.BackupService.RecordBackup:input_type -> tierq.v1.RecordBackupRequest
+	1, // 2: tierq.v1.BackupService.HoldLetters:output_type -> tierq.v1.HoldLettersResponse
+	3, // 3: tierq.v1.BackupService.RecordBackup:output_type -> tierq.v1.RecordBackupResponse
+	2, // [2:4] is the sub-list for method output_type
+	0, // [0:2] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -192,7 +362,7 @@ func file_tierq_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_backup_proto_rawDesc), len(file_tierq_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

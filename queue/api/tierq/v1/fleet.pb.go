@@ -71,8 +71,10 @@ type ListHostsResponse struct {
 	NewWitnesses uint32 `protobuf:"varint,6,opt,name=new_witnesses,json=newWitnesses,proto3" json:"new_witnesses,omitempty"`
 	// The partitions that do not have their queue's layout yet.
 	PartitionsChanging uint32 `protobuf:"varint,7,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Absent in `tierq dev`, during an upgrade, and while the answering host's clock is refused.
+	Backup        *BackupStatus `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListHostsResponse) Reset() {
@@ -152,6 +154,13 @@ func (x *ListHostsResponse) GetPartitionsChanging() uint32 {
 		return x.PartitionsChanging
 	}
 	return 0
+}
+
+func (x *ListHostsResponse) GetBackup() *BackupStatus {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
 }
 
 type HostRepair struct {
@@ -1625,8 +1634,8 @@ var File_tierq_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x14tierq/v1/fleet.proto\x12\btierq.v1\"\x12\n" +
-	"\x10ListHostsRequest\"\xbc\x02\n" +
+	"\x14tierq/v1/fleet.proto\x12\btierq.v1\x1a\x15tierq/v1/backup.proto\"\x12\n" +
+	"\x10ListHostsRequest\"\xec\x02\n" +
 	"\x11ListHostsResponse\x12)\n" +
 	"\x05hosts\x18\x01 \x03(\v2\x13.tierq.v1.FleetHostR\x05hosts\x12+\n" +
 	"\x05moves\x18\x02 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\x12&\n" +
@@ -1634,7 +1643,8 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\arepairs\x18\x04 \x03(\v2\x14.tierq.v1.HostRepairR\arepairs\x12!\n" +
 	"\fnew_replicas\x18\x05 \x01(\rR\vnewReplicas\x12#\n" +
 	"\rnew_witnesses\x18\x06 \x01(\rR\fnewWitnesses\x12/\n" +
-	"\x13partitions_changing\x18\a \x01(\rR\x12partitionsChanging\"\x7f\n" +
+	"\x13partitions_changing\x18\a \x01(\rR\x12partitionsChanging\x12.\n" +
+	"\x06backup\x18\b \x01(\v2\x16.tierq.v1.BackupStatusR\x06backup\"\x7f\n" +
 	"\n" +
 	"HostRepair\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\x04R\x04host\x12\x14\n" +
@@ -1805,38 +1815,40 @@ var file_tierq_v1_fleet_proto_goTypes = []any{
 	(*FleetEvent)(nil),              // 21: tierq.v1.FleetEvent
 	(*ListEventsResponse)(nil),      // 22: tierq.v1.ListEventsResponse
 	nil,                             // 23: tierq.v1.FleetEvent.DetailsEntry
+	(*BackupStatus)(nil),            // 24: tierq.v1.BackupStatus
 }
 var file_tierq_v1_fleet_proto_depIdxs = []int32{
 	3,  // 0: tierq.v1.ListHostsResponse.hosts:type_name -> tierq.v1.FleetHost
 	4,  // 1: tierq.v1.ListHostsResponse.moves:type_name -> tierq.v1.ReplicaMove
 	2,  // 2: tierq.v1.ListHostsResponse.repairs:type_name -> tierq.v1.HostRepair
-	4,  // 3: tierq.v1.RebalanceResponse.moves:type_name -> tierq.v1.ReplicaMove
-	15, // 4: tierq.v1.RebalanceResponse.leaders:type_name -> tierq.v1.LeaderMove
-	23, // 5: tierq.v1.FleetEvent.details:type_name -> tierq.v1.FleetEvent.DetailsEntry
-	21, // 6: tierq.v1.ListEventsResponse.events:type_name -> tierq.v1.FleetEvent
-	0,  // 7: tierq.v1.FleetService.ListHosts:input_type -> tierq.v1.ListHostsRequest
-	7,  // 8: tierq.v1.FleetService.CreateJoinToken:input_type -> tierq.v1.CreateJoinTokenRequest
-	9,  // 9: tierq.v1.FleetService.DrainHost:input_type -> tierq.v1.DrainHostRequest
-	11, // 10: tierq.v1.FleetService.RemoveHost:input_type -> tierq.v1.RemoveHostRequest
-	13, // 11: tierq.v1.FleetService.Rebalance:input_type -> tierq.v1.RebalanceRequest
-	16, // 12: tierq.v1.FleetService.MoveLeader:input_type -> tierq.v1.MoveLeaderRequest
-	5,  // 13: tierq.v1.FleetService.RebuildReplica:input_type -> tierq.v1.RebuildReplicaRequest
-	18, // 14: tierq.v1.FleetService.AcceptClock:input_type -> tierq.v1.AcceptClockRequest
-	20, // 15: tierq.v1.FleetService.ListEvents:input_type -> tierq.v1.ListEventsRequest
-	1,  // 16: tierq.v1.FleetService.ListHosts:output_type -> tierq.v1.ListHostsResponse
-	8,  // 17: tierq.v1.FleetService.CreateJoinToken:output_type -> tierq.v1.CreateJoinTokenResponse
-	10, // 18: tierq.v1.FleetService.DrainHost:output_type -> tierq.v1.DrainHostResponse
-	12, // 19: tierq.v1.FleetService.RemoveHost:output_type -> tierq.v1.RemoveHostResponse
-	14, // 20: tierq.v1.FleetService.Rebalance:output_type -> tierq.v1.RebalanceResponse
-	17, // 21: tierq.v1.FleetService.MoveLeader:output_type -> tierq.v1.MoveLeaderResponse
-	6,  // 22: tierq.v1.FleetService.RebuildReplica:output_type -> tierq.v1.RebuildReplicaResponse
-	19, // 23: tierq.v1.FleetService.AcceptClock:output_type -> tierq.v1.AcceptClockResponse
-	22, // 24: tierq.v1.FleetService.ListEvents:output_type -> tierq.v1.ListEventsResponse
-	16, // [16:25] is the sub-list for method output_type
-	7,  // [7:16] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	24, // 3: tierq.v1.ListHostsResponse.backup:type_name -> tierq.v1.BackupStatus
+	4,  // 4: tierq.v1.RebalanceResponse.moves:type_name -> tierq.v1.ReplicaMove
+	15, // 5: tierq.v1.RebalanceResponse.leaders:type_name -> tierq.v1.LeaderMove
+	23, // 6: tierq.v1.FleetEvent.details:type_name -> tierq.v1.FleetEvent.DetailsEntry
+	21, // 7: tierq.v1.ListEventsResponse.events:type_name -> tierq.v1.FleetEvent
+	0,  // 8: tierq.v1.FleetService.ListHosts:input_type -> tierq.v1.ListHostsRequest
+	7,  // 9: tierq.v1.FleetService.CreateJoinToken:input_type -> tierq.v1.CreateJoinTokenRequest
+	9,  // 10: tierq.v1.FleetService.DrainHost:input_type -> tierq.v1.DrainHostRequest
+	11, // 11: tierq.v1.FleetService.RemoveHost:input_type -> tierq.v1.RemoveHostRequest
+	13, // 12: tierq.v1.FleetService.Rebalance:input_type -> tierq.v1.RebalanceRequest
+	16, // 13: tierq.v1.FleetService.MoveLeader:input_type -> tierq.v1.MoveLeaderRequest
+	5,  // 14: tierq.v1.FleetService.RebuildReplica:input_type -> tierq.v1.RebuildReplicaRequest
+	18, // 15: tierq.v1.FleetService.AcceptClock:input_type -> tierq.v1.AcceptClockRequest
+	20, // 16: tierq.v1.FleetService.ListEvents:input_type -> tierq.v1.ListEventsRequest
+	1,  // 17: tierq.v1.FleetService.ListHosts:output_type -> tierq.v1.ListHostsResponse
+	8,  // 18: tierq.v1.FleetService.CreateJoinToken:output_type -> tierq.v1.CreateJoinTokenResponse
+	10, // 19: tierq.v1.FleetService.DrainHost:output_type -> tierq.v1.DrainHostResponse
+	12, // 20: tierq.v1.FleetService.RemoveHost:output_type -> tierq.v1.RemoveHostResponse
+	14, // 21: tierq.v1.FleetService.Rebalance:output_type -> tierq.v1.RebalanceResponse
+	17, // 22: tierq.v1.FleetService.MoveLeader:output_type -> tierq.v1.MoveLeaderResponse
+	6,  // 23: tierq.v1.FleetService.RebuildReplica:output_type -> tierq.v1.RebuildReplicaResponse
+	19, // 24: tierq.v1.FleetService.AcceptClock:output_type -> tierq.v1.AcceptClockResponse
+	22, // 25: tierq.v1.FleetService.ListEvents:output_type -> tierq.v1.ListEventsResponse
+	17, // [17:26] is the sub-list for method output_type
+	8,  // [8:17] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_fleet_proto_init() }
@@ -1844,6 +1856,7 @@ func file_tierq_v1_fleet_proto_init() {
 	if File_tierq_v1_fleet_proto != nil {
 		return
 	}
+	file_tierq_v1_backup_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

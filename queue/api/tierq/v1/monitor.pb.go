@@ -240,7 +240,9 @@ type OverviewResponse struct {
 	// The quotas of the caller's tenant and their use, as in ListTenants. Absent if the answer covers all tenants.
 	Tenant *Tenant `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Absent if the answering host keeps no audit log, or the caller may not read it.
-	Trail         *Trail `protobuf:"bytes,20,opt,name=trail,proto3" json:"trail,omitempty"`
+	Trail *Trail `protobuf:"bytes,20,opt,name=trail,proto3" json:"trail,omitempty"`
+	// As in ListHostsResponse, and only for an operator.
+	Backup        *BackupStatus `protobuf:"bytes,21,opt,name=backup,proto3" json:"backup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -411,6 +413,13 @@ func (x *OverviewResponse) GetTenant() *Tenant {
 func (x *OverviewResponse) GetTrail() *Trail {
 	if x != nil {
 		return x.Trail
+	}
+	return nil
+}
+
+func (x *OverviewResponse) GetBackup() *BackupStatus {
+	if x != nil {
+		return x.Backup
 	}
 	return nil
 }
@@ -2546,11 +2555,11 @@ var File_tierq_v1_monitor_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\n" +
-	"\x16tierq/v1/monitor.proto\x12\btierq.v1\x1a\x15tierq/v1/access.proto\x1a\x14tierq/v1/check.proto\x1a\x14tierq/v1/fleet.proto\x1a\x14tierq/v1/tierq.proto\"O\n" +
+	"\x16tierq/v1/monitor.proto\x12\btierq.v1\x1a\x15tierq/v1/access.proto\x1a\x15tierq/v1/backup.proto\x1a\x14tierq/v1/check.proto\x1a\x14tierq/v1/fleet.proto\x1a\x14tierq/v1/tierq.proto\"O\n" +
 	"\x0fOverviewRequest\x12\x1f\n" +
 	"\vall_tenants\x18\x01 \x01(\bR\n" +
 	"allTenants\x12\x1b\n" +
-	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xb3\x06\n" +
+	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xe3\x06\n" +
 	"\x10OverviewResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -2572,7 +2581,8 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x13partitions_changing\x18\x11 \x01(\rR\x12partitionsChanging\x12$\n" +
 	"\x05cards\x18\x12 \x03(\v2\x0e.tierq.v1.CardR\x05cards\x12(\n" +
 	"\x06tenant\x18\x13 \x01(\v2\x10.tierq.v1.TenantR\x06tenant\x12%\n" +
-	"\x05trail\x18\x14 \x01(\v2\x0f.tierq.v1.TrailR\x05trail\"Q\n" +
+	"\x05trail\x18\x14 \x01(\v2\x0f.tierq.v1.TrailR\x05trail\x12.\n" +
+	"\x06backup\x18\x15 \x01(\v2\x16.tierq.v1.BackupStatusR\x06backup\"Q\n" +
 	"\x05Trail\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -2847,11 +2857,12 @@ var file_tierq_v1_monitor_proto_goTypes = []any{
 	(*ReplicaMove)(nil),             // 30: tierq.v1.ReplicaMove
 	(*HostRepair)(nil),              // 31: tierq.v1.HostRepair
 	(*Tenant)(nil),                  // 32: tierq.v1.Tenant
-	(*Host)(nil),                    // 33: tierq.v1.Host
-	(*FleetHost)(nil),               // 34: tierq.v1.FleetHost
-	(*Queue)(nil),                   // 35: tierq.v1.Queue
-	(*Group)(nil),                   // 36: tierq.v1.Group
-	(*CheckStatusResponse)(nil),     // 37: tierq.v1.CheckStatusResponse
+	(*BackupStatus)(nil),            // 33: tierq.v1.BackupStatus
+	(*Host)(nil),                    // 34: tierq.v1.Host
+	(*FleetHost)(nil),               // 35: tierq.v1.FleetHost
+	(*Queue)(nil),                   // 36: tierq.v1.Queue
+	(*Group)(nil),                   // 37: tierq.v1.Group
+	(*CheckStatusResponse)(nil),     // 38: tierq.v1.CheckStatusResponse
 }
 var file_tierq_v1_monitor_proto_depIdxs = []int32{
 	5,  // 0: tierq.v1.OverviewResponse.caller:type_name -> tierq.v1.Caller
@@ -2864,48 +2875,49 @@ var file_tierq_v1_monitor_proto_depIdxs = []int32{
 	12, // 7: tierq.v1.OverviewResponse.cards:type_name -> tierq.v1.Card
 	32, // 8: tierq.v1.OverviewResponse.tenant:type_name -> tierq.v1.Tenant
 	4,  // 9: tierq.v1.OverviewResponse.trail:type_name -> tierq.v1.Trail
-	33, // 10: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
-	34, // 11: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
-	7,  // 12: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
-	9,  // 13: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
-	8,  // 14: tierq.v1.HostReading.warnings:type_name -> tierq.v1.HostWarning
-	13, // 15: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
-	11, // 16: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
-	11, // 17: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
-	17, // 18: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
-	13, // 19: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
-	1,  // 20: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
-	17, // 21: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
-	0,  // 22: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
-	18, // 23: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
-	17, // 24: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
-	35, // 25: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
-	36, // 26: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
-	21, // 27: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
-	11, // 28: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
-	12, // 29: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
-	29, // 30: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
-	0,  // 31: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
-	18, // 32: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
-	37, // 33: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
-	26, // 34: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
-	2,  // 35: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
-	15, // 36: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
-	19, // 37: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
-	22, // 38: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
-	24, // 39: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
-	27, // 40: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
-	3,  // 41: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
-	16, // 42: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
-	20, // 43: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
-	23, // 44: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
-	25, // 45: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
-	28, // 46: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
-	41, // [41:47] is the sub-list for method output_type
-	35, // [35:41] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	33, // 10: tierq.v1.OverviewResponse.backup:type_name -> tierq.v1.BackupStatus
+	34, // 11: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
+	35, // 12: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
+	7,  // 13: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
+	9,  // 14: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
+	8,  // 15: tierq.v1.HostReading.warnings:type_name -> tierq.v1.HostWarning
+	13, // 16: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
+	11, // 17: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
+	11, // 18: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
+	17, // 19: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
+	13, // 20: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
+	1,  // 21: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
+	17, // 22: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
+	0,  // 23: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
+	18, // 24: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
+	17, // 25: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
+	36, // 26: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
+	37, // 27: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
+	21, // 28: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
+	11, // 29: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
+	12, // 30: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
+	29, // 31: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	0,  // 32: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
+	18, // 33: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
+	38, // 34: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
+	26, // 35: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
+	2,  // 36: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
+	15, // 37: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
+	19, // 38: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
+	22, // 39: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
+	24, // 40: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
+	27, // 41: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
+	3,  // 42: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
+	16, // 43: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
+	20, // 44: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
+	23, // 45: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
+	25, // 46: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
+	28, // 47: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
+	42, // [42:48] is the sub-list for method output_type
+	36, // [36:42] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_monitor_proto_init() }
@@ -2914,6 +2926,7 @@ func file_tierq_v1_monitor_proto_init() {
 		return
 	}
 	file_tierq_v1_access_proto_init()
+	file_tierq_v1_backup_proto_init()
 	file_tierq_v1_check_proto_init()
 	file_tierq_v1_fleet_proto_init()
 	file_tierq_v1_tierq_proto_init()

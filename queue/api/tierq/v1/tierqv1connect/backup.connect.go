@@ -36,6 +36,9 @@ const (
 	// BackupServiceHoldLettersProcedure is the fully-qualified name of the BackupService's HoldLetters
 	// RPC.
 	BackupServiceHoldLettersProcedure = "/tierq.v1.BackupService/HoldLetters"
+	// BackupServiceRecordBackupProcedure is the fully-qualified name of the BackupService's
+	// RecordBackup RPC.
+	BackupServiceRecordBackupProcedure = "/tierq.v1.BackupService/RecordBackup"
 )
 
 // BackupServiceClient is a client for the tierq.v1.BackupService service.
@@ -43,6 +46,8 @@ type BackupServiceClient interface {
 	// HoldLetters begins, renews or ends a hold. During a hold, no dead letter, redrive or move task moves a message out
 	// of the named queues. A hold that is not renewed for 20 s ends. The call may be repeated.
 	HoldLetters(context.Context, *connect.Request[v1.HoldLettersRequest]) (*connect.Response[v1.HoldLettersResponse], error)
+	// RecordBackup tells the fleet that a backup of all tenants is complete and verified. The call may be repeated.
+	RecordBackup(context.Context, *connect.Request[v1.RecordBackupRequest]) (*connect.Response[v1.RecordBackupResponse], error)
 }
 
 // NewBackupServiceClient constructs a client for the tierq.v1.BackupService service. By default, it
@@ -62,12 +67,19 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(backupServiceMethods.ByName("HoldLetters")),
 			connect.WithClientOptions(opts...),
 		),
+		recordBackup: connect.NewClient[v1.RecordBackupRequest, v1.RecordBackupResponse](
+			httpClient,
+			baseURL+BackupServiceRecordBackupProcedure,
+			connect.WithSchema(backupServiceMethods.ByName("RecordBackup")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // backupServiceClient implements BackupServiceClient.
 type backupServiceClient struct {
-	holdLetters *connect.Client[v1.HoldLettersRequest, v1.HoldLettersResponse]
+	holdLetters  *connect.Client[v1.HoldLettersRequest, v1.HoldLettersResponse]
+	recordBackup *connect.Client[v1.RecordBackupRequest, v1.RecordBackupResponse]
 }
 
 // HoldLetters calls tierq.v1.BackupService.HoldLetters.
@@ -75,11 +87,18 @@ func (c *backupServiceClient) HoldLetters(ctx context.Context, req *connect.Requ
 	return c.holdLetters.CallUnary(ctx, req)
 }
 
+// RecordBackup calls tierq.v1.BackupService.RecordBackup.
+func (c *backupServiceClient) RecordBackup(ctx context.Context, req *connect.Request[v1.RecordBackupRequest]) (*connect.Response[v1.RecordBackupResponse], error) {
+	return c.recordBackup.CallUnary(ctx, req)
+}
+
 // BackupServiceHandler is an implementation of the tierq.v1.BackupService service.
 type BackupServiceHandler interface {
 	// HoldLetters begins, renews or ends a hold. During a hold, no dead letter, redrive or move task moves a message out
 	// of the named queues. A hold that is not renewed for 20 s ends. The call may be repeated.
 	HoldLetters(context.Context, *connect.Request[v1.HoldLettersRequest]) (*connect.Response[v1.HoldLettersResponse], error)
+	// RecordBackup tells the fleet that a backup of all tenants is complete and verified. The call may be repeated.
+	RecordBackup(context.Context, *connect.Request[v1.RecordBackupRequest]) (*connect.Response[v1.RecordBackupResponse], error)
 }
 
 // NewBackupServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -95,10 +114,18 @@ func NewBackupServiceHandler(svc BackupServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(backupServiceMethods.ByName("HoldLetters")),
 		connect.WithHandlerOptions(opts...),
 	)
+	backupServiceRecordBackupHandler := connect.NewUnaryHandler(
+		BackupServiceRecordBackupProcedure,
+		svc.RecordBackup,
+		connect.WithSchema(backupServiceMethods.ByName("RecordBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/tierq.v1.BackupService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case BackupServiceHoldLettersProcedure:
 			backupServiceHoldLettersHandler.ServeHTTP(w, r)
+		case BackupServiceRecordBackupProcedure:
+			backupServiceRecordBackupHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -110,4 +137,8 @@ type UnimplementedBackupServiceHandler struct{}
 
 func (UnimplementedBackupServiceHandler) HoldLetters(context.Context, *connect.Request[v1.HoldLettersRequest]) (*connect.Response[v1.HoldLettersResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.BackupService.HoldLetters is not implemented"))
+}
+
+func (UnimplementedBackupServiceHandler) RecordBackup(context.Context, *connect.Request[v1.RecordBackupRequest]) (*connect.Response[v1.RecordBackupResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.BackupService.RecordBackup is not implemented"))
 }
