@@ -118,6 +118,7 @@ var cancelRows = []cancelRow{
 	{"host pause-repair 2 --for 1h", maybe, 3},
 	{"rebalance --no-wait", "cancelled: the started moves continue in the fleet", 3},
 	{"snapshot save a DIR/backup", "backup has no backup yet: repeat the command", 3},
+	{"snapshot run DIR/runs", "runs has no new backup, and has lost none: repeat the command", 3},
 	{"snapshot restore DIR/backup --as restored", "cancelled: 0 queues are restored: repeat the command", 1},
 	{"tenant create t", "cancelled: tenant t is stored", 3},
 	{"tenant configure t --max-bytes 1GB", "cancelled: tenant t is stored", 3},

@@ -154,6 +154,8 @@ tierq events --queue orders --event quorum`,
 tierq trail
 tierq trail --queue acme/orders --call Purge   # who purged this queue?
 tierq trail --caller deploy --since 7d --json`,
+	"snapshot run": `
+tierq snapshot run /var/backups/tierq --keep 14`,
 	"snapshot save": `
 tierq snapshot save --all backup/monday
 tierq snapshot save --all --base backup/monday backup/tuesday   # incremental`,

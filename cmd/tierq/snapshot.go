@@ -16,7 +16,7 @@ import (
 
 func snapshotCommand(a *app) *cobra.Command {
 	return parent("snapshot", "back up queues to a directory, and restore them",
-		snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a), snapshotRestore(a))
+		snapshotRun(a), snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a), snapshotRestore(a))
 }
 
 // withPatience runs f with a client for as long as it takes, or --timeout: backups are as large as queues are. An interrupt ends it.
@@ -66,7 +66,7 @@ func snapshotSave(a *app) *cobra.Command {
 			"directory contains " +
 			backup.ManifestFile + ".\n\nWith --base, the backup is incremental: only new records are written, and " +
 			"the rest is hard-linked\nfrom the base. The new directory is a complete backup, so you can delete " +
-			"the base.",
+			"the base.\n\nWith --all and without --tenant, the backup is verified, and the fleet records it.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, queues := args[len(args)-1], args[:len(args)-1]
 			if all == (len(queues) > 0) {
@@ -94,7 +94,7 @@ func snapshotSave(a *app) *cobra.Command {
 func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir string) (err error) {
 	var m *backup.Manifest
 	if len(queues) == 0 {
-		m, err = fleet.SaveAll(ctx, dir, a.reporter("saved"))
+		m, err = fleet.SaveAndRecord(ctx, dir, a.reporter("saved"))
 	} else {
 		m, err = fleet.Save(ctx, queues, dir, a.reporter("saved"))
 	}
@@ -107,11 +107,14 @@ func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir
 		return &checkError{fmt.Sprintf("tenant %s has no queues: %v", fleet.Tenant, err)}
 	case errors.Is(err, backup.ErrNoQueues):
 		return &checkError{"the fleet has no queues: " + err.Error()}
+	case err != nil && m != nil && len(queues) == 0:
+		return ifCancelled(backupError(err), "%s is saved, but the fleet may not have recorded the backup", dir)
 	case err != nil:
 		return ifCancelled(err, "%s has no backup yet: repeat the command", dir)
 	}
 	if len(m.Tenants) > 1 {
-		a.complain(fmt.Sprintf("%d tenants are saved with their quotas; tokens are not saved", len(m.Tenants)))
+		a.complain(fmt.Sprintf("%d tenants are saved with their quotas; the secrets of tokens are not saved",
+			len(m.Tenants)))
 	}
 	if fleet.Base != "" {
 		return a.printIncrement(m)
@@ -245,7 +248,9 @@ func snapshotRestore(a *app) *cobra.Command {
 			"is complete. After a failure, repeat the command to continue. Producers must register again (code\n" +
 			"0x0012), and receipts from before the restore are invalid.\n\n" +
 			"Each queue is restored into the tenant that it was saved from. A missing tenant is created with its\n" +
-			"saved quotas, but without tokens. --tenant restores into that tenant only.",
+			"saved quotas. --tenant restores into that tenant only. A backup has no secrets, so the command\n" +
+			"prints a command for each token that you must create again. A saved audit log is restored beside\n" +
+			"the live one, under another name.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, n := range [...]string{o.As, o.Queue} {
 				if n != "" {
@@ -293,6 +298,9 @@ func (a *app) restore(ctx context.Context, fleet backup.Fleet, dir string, o bac
 			return perr
 		}
 	}
+	if err == nil {
+		err = a.listMissingTokens(ctx, fleet, dir, o)
+	}
 	if err != nil && isCancelled(ctx) {
 		return fmt.Errorf("%d queues are restored: repeat the command to continue, or add --abort to remove the "+
 			"unfinished queues", len(done))
@@ -300,4 +308,8 @@ func (a *app) restore(ctx context.Context, fleet backup.Fleet, dir string, o bac
 	return backupError(err)
 }
 
-var _ backup.Target = (*client.Client)(nil)
+var _ interface {
+	backup.Target
+	backup.Recorder
+	backup.TokenLister
+} = (*client.Client)(nil)

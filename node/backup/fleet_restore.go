@@ -44,8 +44,10 @@ func (f Fleet) open(ctx context.Context, dir string, o RestoreOptions) (*Manifes
 
 // Restore brings the queues of a backup into their tenants, or into f.Tenant, and makes the tenants that are missing.
 // Damage, a taken name and a quota that is too low are refused before anything is created. Restore may be repeated
-// after any failure: it goes on with what is there.
+// after any failure: it goes on with what is there. A queue whose name belongs to the fleet's live audit log is
+// restored beside that log.
 func (f Fleet) Restore(ctx context.Context, dir string, o RestoreOptions) ([]Restored, error) {
+	dir = pinned(dir)
 	m, shares, err := f.open(ctx, dir, o)
 	if err != nil {
 		return nil, err
@@ -138,7 +140,7 @@ func (f Fleet) ensureTenant(ctx context.Context, saved Tenant, have *tierqv1.Ten
 	var note string
 	switch {
 	case have == nil:
-		note = "tenant %s was made with its saved quotas. A backup holds no tokens: make them again, as with " +
+		note = "tenant %s was made with its saved quotas. A backup holds no secrets: make its tokens again, as with " +
 			advice.NewToken(saved.Name, "admin")
 	case quotasOf(have) == saved.Quotas:
 		return nil

@@ -13,8 +13,9 @@ import (
 // ErrNoQueues is returned by SaveAll if it finds no queue.
 var ErrNoQueues = errors.New("there is nothing to save")
 
-// SaveAll writes a backup of every tenant, or of f.Tenant, with its quotas and all its queues. The directory is
-// treated as by the function Save. A queue that is deleted meanwhile is left out, with a note.
+// SaveAll writes a backup of every tenant, or of f.Tenant, with its quotas, a list of its tokens, and all its
+// queues. The directory is treated as by the function Save.
+// A queue that is deleted meanwhile is left out, with a note.
 func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Manifest, error) {
 	base, err := f.openBase()
 	if err != nil {
@@ -41,6 +42,10 @@ func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Man
 	for _, name := range names {
 		saved = append(saved, Tenant{name, quotasOf(all[name])})
 	}
+	tokens, err := f.tokens(ctx)
+	if err != nil {
+		return nil, err
+	}
 	s, err := newSaving(dir, base, progress, f.Note)
 	if err != nil {
 		return nil, err
@@ -56,6 +61,9 @@ func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Man
 	}
 	if len(s.m.Queues) == 0 {
 		return nil, ErrNoQueues
+	}
+	if err := s.m.writeTokens(dir, tokens); err != nil {
+		return nil, err
 	}
 	return s.m, s.m.write(dir)
 }

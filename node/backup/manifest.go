@@ -163,12 +163,12 @@ func (m *Manifest) Encode() ([]byte, error) {
 	return marshal(&c)
 }
 
-func marshal(m *Manifest) ([]byte, error) {
+func marshal(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
-	err := e.Encode(m)
+	err := e.Encode(v)
 	return b.Bytes(), err
 }
 

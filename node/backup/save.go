@@ -168,13 +168,13 @@ func prepare(dir string) error {
 			return fmt.Errorf("%s holds a backup already: name another directory", dir)
 		case e.Type()&fs.ModeSymlink != 0:
 			return fmt.Errorf("%s holds the link %s, which no save makes: name an empty or a new directory", dir, name)
-		case validFile(name), validPackedFile(name), filepath.Ext(name) == tempSuffix:
+		case validFile(name), validPackedFile(name), name == tokensFile, filepath.Ext(name) == tempSuffix:
 		default:
 			return fmt.Errorf("%s holds %s, which is not of a backup: name an empty or a new directory", dir, name)
 		}
 	}
 	for _, e := range entries { // the next save would not replace these, and packs take space
-		if validPackedFile(strings.TrimSuffix(e.Name(), tempSuffix)) {
+		if validPackedFile(strings.TrimSuffix(e.Name(), tempSuffix)) || e.Name() == tokensFile {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		} else if e.IsDir() && strings.HasPrefix(e.Name(), workPrefix) && filepath.Ext(e.Name()) == tempSuffix {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))

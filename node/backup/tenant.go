@@ -14,7 +14,7 @@ import (
 // DefaultTenant is the name of the tenant that every fleet has.
 const DefaultTenant = catalog.DefaultTenant
 
-// Tenant is one tenant of a backup. Its tokens are not saved.
+// Tenant is one tenant of a backup.
 type Tenant struct {
 	Name   string `json:"name"`
 	Quotas Quotas `json:"quotas"`

@@ -20,6 +20,9 @@ func Open(dir string) (*Manifest, error) {
 	path := filepath.Join(dir, ManifestFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
+		if _, other := os.Stat(filepath.Join(dir, LatestLink, ManifestFile)); other == nil {
+			err = fmt.Errorf("%w: name the newest backup as %s", fs.ErrNotExist, filepath.Join(dir, LatestLink))
+		}
 		return nil, fmt.Errorf("%s holds no backup: it has no %s: %w", dir, ManifestFile, err)
 	}
 	if err != nil {
@@ -49,7 +52,7 @@ func List(dir string) ([]Entry, error) {
 		}
 		candidates = nil
 		for _, e := range below {
-			if e.IsDir() {
+			if e.IsDir() && !(runName.MatchString(e.Name()) && member{name: e.Name()}.unfinished()) {
 				candidates = append(candidates, filepath.Join(dir, e.Name()))
 			}
 		}
@@ -76,17 +79,32 @@ func created(e Entry) int64 {
 // Verify reads a whole backup and checks every checksum and record. It goes on after a damaged file and returns all that is wrong,
 // joined; each error names the file and the offset.
 func Verify(dir string, progress Progress) (*Manifest, error) {
+	return verify(context.Background(), pinned(dir), progress)
+}
+
+// verify is Verify that ends with ctx.
+func verify(ctx context.Context, dir string, progress Progress) (*Manifest, error) {
 	m, err := Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	var errs []error
+	_, err = m.readTokens(dir)
+	errs := []error{err}
+	take := func(key, value []byte) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return queue.VerifyPair(key, value)
+	}
 	for i := range m.Queues {
 		q := &m.Queues[i]
 		for n := range q.Partitions {
 			p := &q.Partitions[n]
 			meter := meterOf(progress, FullName(q.Tenant, q.Name), n, p.TotalBytes())
-			errs = append(errs, p.verify(dir, meter, queue.VerifyPair))
+			errs = append(errs, p.verify(dir, meter, take))
+			if err := ctx.Err(); err != nil {
+				return m, err
+			}
 		}
 	}
 	return m, errors.Join(errs...)

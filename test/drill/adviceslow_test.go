@@ -115,6 +115,9 @@ func adviseOnBackups(a *advising) {
 	a.do("tierq tenant create lab; tierq queue create lab/q; tierq snapshot save --all --tenant lab lab")
 	a.do("tierq queue delete lab/q; tierq tenant delete lab")
 	a.mends(a.do("tierq snapshot restore lab"), "ensureTenant: token create", "token")
+	a.do("tierq snapshot save --all --tenant lab tokens; tierq queue delete lab/q; tierq tenant delete lab")
+	_, listed, _ := strings.Cut(a.do("tierq snapshot restore tokens 2>&1 >/dev/null"), "\n  ")
+	a.mends("`"+strings.TrimSpace(listed)+"`", "createCommandOf: token create", "token")
 	a.do("tierq queue delete lab/q; tierq tenant delete lab")
 
 	a.do("tierq snapshot save $Q 'second backup'",

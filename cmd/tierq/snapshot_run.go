@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/node/backup"
+)
+
+func snapshotRun(a *app) *cobra.Command {
+	var keep int
+	c := &cobra.Command{
+		Use:   "run DIR",
+		Short: "take an incremental backup of everything, verify it, and prune old backups; for a timer",
+		Long: "Back up all queues of all tenants to a new dated directory in DIR, incrementally. The command\n" +
+			"verifies the backup, points the link DIR/latest to it, and only then removes the backups beyond\n" +
+			"--keep. It removes only backups that it has made of this fleet. The fleet records the backup, and\n" +
+			"warns if none follows within 36 hours. A token with the role backup is enough.\n\n" +
+			"If DIR/latest names the backup of another fleet, the link stays, and the exit code is 4. Remove the\n" +
+			"link when you have restored that backup.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if keep < 1 || keep > backup.MaxKeep {
+				return usagef("--keep %d: keep 1 to %d backups", keep, backup.MaxKeep)
+			}
+			if cmd.Flags().Changed("tenant") {
+				return usagef("--tenant: this command saves all tenants: leave the flag out")
+			}
+			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
+				return a.runBackup(ctx, fleet, args[0], keep)
+			})
+		},
+	}
+	c.Flags().IntVar(&keep, "keep", 7,
+		fmt.Sprintf("number of backups to keep, including the new one, from 1 to %d", backup.MaxKeep))
+	return c
+}
+
+func (a *app) runBackup(ctx context.Context, fleet backup.Fleet, dir string, keep int) error {
+	done, err := fleet.Run(ctx, dir, keep, a.reporter("saved"))
+	if done.Manifest != nil || err == nil {
+		if err := a.print(runTable(done)); err != nil {
+			return err
+		}
+	}
+	switch {
+	case errors.Is(err, backup.ErrRunning):
+		return &checkError{err.Error() + ": wait until that run has ended"}
+	case errors.Is(err, backup.ErrLatest):
+		return &checkError{fmt.Sprintf("%s is saved, but %v", done.Dir, err)}
+	case done.Manifest != nil:
+		return ifCancelled(err, "%s is saved, but the fleet may not have recorded the backup", done.Dir)
+	}
+	return ifCancelled(err, "%s has no new backup, and has lost none: repeat the command", dir)
+}
+
+func runTable(done backup.RunResult) *table {
+	t := newTable("DIR", "QUEUES", "PARTITIONS", "BYTES", "WRITTEN", "REUSED", "PRUNED", "ID")
+	if done.Manifest == nil {
+		return t
+	}
+	var partitions int
+	var total, reused uint64
+	for _, q := range done.Manifest.Queues {
+		for _, p := range q.Partitions {
+			partitions, total, reused = partitions+1, total+p.TotalBytes(), reused+p.ReusedBytes
+		}
+	}
+	t.add(done.Dir, len(done.Manifest.Queues), partitions, total, total-reused, reused, len(done.Removed),
+		done.Manifest.ID)
+	return t
+}
