@@ -47,7 +47,7 @@ func followUsage(c *cobra.Command) {
 	}
 	check, run := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, args []string) error {
-		if err := moveTenants(c, args); err != nil {
+		if err := cmp.Or(checkDirectories(c, args), moveTenants(c, args)); err != nil {
 			return err
 		}
 		args, err := placeGroup(c, args)
