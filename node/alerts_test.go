@@ -32,6 +32,7 @@ func testAlerts(f *adminFleet) {
 		"tierq_certificate_expiry_seconds": {"use"},
 		"tierq_issuer_up":                  {"issuer", "audience"},
 		"tierq_trail_wait_seconds":         nil,
+		"tierq_backup_age_seconds":         nil, // not in a development fleet
 		"tierq_trail_lost_total":           nil,
 	}
 	for _, n := range f.d.Nodes {

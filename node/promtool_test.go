@@ -316,6 +316,8 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQIssuerDown", series: `tierq_issuer_up`, good: 1, absent: true},
 		{alert: "TierQTrailStalled", series: `tierq_trail_wait_seconds`, perMinute: 60, absent: true},
 		{alert: "TierQTrailStalled", series: `tierq_trail_lost_total`, bad: 1, absent: true},
+		{alert: "TierQBackupOverdue", series: `tierq_backup_age_seconds`, good: 90_000, bad: 130_000, patience: 9,
+			absent: true},
 		{alert: "TierQRefusals", series: `tierq_refusals_total{code="QUEUE_FULL"}`, perMinute: 600, absent: true},
 	}
 	covered := []string{"TierQDeadLetters", "TierQBacklogGrows", "TierQQueueFull"}

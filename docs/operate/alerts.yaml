@@ -292,6 +292,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot read the keys of {{ $labels.issuer }}: JWTs of new keys are refused."
           runbook_url: docs/operate/runbook.md#rb-15
+      # Without any backup, the age counts from the start of the fleet.
+      - alert: TierQBackupOverdue
+        expr: min(tierq_backup_age_seconds) > 36 * 3600
+        for: 10m
+        labels: {severity: warn}
+        annotations:
+          summary: "The fleet has had no backup for {{ $value | humanizeDuration }}."
+          runbook_url: docs/operate/runbook.md#rb-25
       - alert: TierQTrailStalled
         expr: tierq_trail_wait_seconds > 60 or increase(tierq_trail_lost_total[10m]) > 0
         labels: {severity: warn}

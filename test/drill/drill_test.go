@@ -71,7 +71,7 @@ var drills = []drill{
 	{"RB-2", []string{"check", "over"}, drillOutvoted, forged, "outvoted"},
 	{"RB-5", []string{"look", "purge", "over"}, drillDiskLow, long, ""},
 	{"RB-6", []string{"look", "replace", "over"}, drillWitnessLost, long, "replaced"},
-	{"RB-7", []string{"save", "verify", "start", "restore", "over"}, drillBothLost, long, ""},
+	{"RB-7", []string{"save", "verify", "start", "restore", "resume", "over"}, drillBothLost, long, ""},
 	{"RB-8", []string{"look", "stop", "plan", "take", "new-fleet", "over"}, drillNewestLost, long, ""},
 	{"RB-8", []string{"look", "stop", "plan", "take", "in-place", "over"}, drillNewestLostInPlace, long, "in-place"},
 	{"RB-9", []string{"look", "join", "lost", "drain", "over"}, drillHostReplaced, long, ""},
@@ -86,6 +86,7 @@ var drills = []drill{
 	{"RB-22", []string{"look", "create", "over"}, drillTrail, long, ""},
 	{"RB-23", []string{"look", "thaw", "over"}, drillHangingDisk, long, ""},
 	{"RB-24", []string{"look", "route", "over"}, drillCutLink, long, ""},
+	{"RB-25", []string{"look", "token", "run", "over"}, drillBackupOverdue, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are

@@ -219,7 +219,7 @@ func drillWitnessLost(d *drilling) {
 func drillBothLost(d *drilling) {
 	d.use(rig.NewFleet(d.t, 2, 1))
 	l := d.keep("rb-7", 200)
-	d.set("BACKUP", filepath.Join(d.t.TempDir(), "backup"))
+	d.set("BACKUPS", filepath.Join(d.t.TempDir(), "backups"))
 	d.do("save")
 	const later = 50
 	l.publishUncounted(later)
@@ -229,6 +229,7 @@ func drillBothLost(d *drilling) {
 	d.do("verify")
 	d.startNewFleet("start")
 	d.do("restore")
+	d.do("resume")
 	d.do("over")
 	d.say("%d messages were published after the backup: lost, as the page says", later)
 	l.consumeAll(d.f)

@@ -16,5 +16,8 @@ export function parseGrants(field: string, roles: string[], text: string): strin
   if (queues.length > 0 && roles.includes('operator')) {
     throw new Error(`${field}: an operator has all queues: leave the field empty, or choose another role`);
   }
+  if (queues.length > 0 && roles.includes('backup')) {
+    throw new Error(`${field}: a backup saves all queues: leave the field empty, or choose another role`);
+  }
   return roles.flatMap(role => queues.map(name => `${role}:${name}`));
 }

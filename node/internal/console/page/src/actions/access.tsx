@@ -73,8 +73,8 @@ export function createToken(tenants: Tenant[]): Action {
     button: 'Create the token',
     fields: [
       {name: 'tenant', label: 'Tenant', choices: tenants.map(t => t.name)},
-      {name: 'role', label: 'Roles', choices: ['produce', 'consume', 'produce,consume', 'admin', 'operator'],
-        hint: 'Admin manages one tenant, operator the fleet'},
+      {name: 'role', label: 'Roles', choices: ['produce', 'consume', 'produce,consume', 'admin', 'operator', 'backup'],
+        hint: 'Admin manages one tenant, operator the fleet, and backup only saves all tenants'},
       {name: 'name', label: 'Name', hint: 'What the token is for'},
       {name: 'queues', label: 'Limit to queues', hint: 'Such as orders, mail-*; empty: all', maxLength: 8192},
       {name: 'expires', label: 'Expires after', hint: 'Such as 90d; empty: never'},

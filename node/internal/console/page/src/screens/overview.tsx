@@ -2,7 +2,7 @@ import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {api} from '../api';
 import {may, useFleet} from '../fleet';
-import {list, num, plural} from '../format';
+import {age, list, num, plural} from '../format';
 import {runs} from '../health';
 import {usePoll} from '../poll';
 import {href, listHref} from '../route';
@@ -77,6 +77,13 @@ function NextLosses() {
   </Section>;
 }
 
+function LastBackup() {
+  const {backup} = useFleet();
+  if (!backup) return null;
+  const text = backup.lastUnixMs > 0 ? `The last backup began ${age(backup.ageMs)} ago.` : 'No backup is recorded.';
+  return <Hint>{backup.overdue ? <Warn>{text}</Warn> : text}</Hint>;
+}
+
 export function Overview() {
   const fleet = useFleet();
   return <>
@@ -88,7 +95,7 @@ export function Overview() {
     <div class="cols"><div><Needs/><Failing/></div><NextLosses/></div>
     <History/>
     <div class="cols">
-      <Section title="Hosts"><HostTable brief/></Section>
+      <Section title="Hosts"><HostTable brief/><LastBackup/></Section>
       {may(fleet, 'operator') && <Section title="Recent events"><ImportantEvents/></Section>}
     </div>
   </>;
