@@ -6,3 +6,4 @@ dependencies:
   - kubernetes-helm=4.2.0
   - docker-compose=5.5.1
   - shellcheck=0.11.0
+  - rclone=1.73.3

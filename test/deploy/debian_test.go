@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -73,20 +74,44 @@ func (u unit) user(machine *container) *container {
 	return &c
 }
 
-// start runs the unit's command with its user, directory and environment, but without its sandbox.
-func (u unit) start(machine *container) *process {
+// command returns a command line of the unit, and the machine with the unit's user, directory and environment, but
+// without its sandbox.
+func (u unit) command(machine *container, line string) (*container, []string) {
 	c := u.user(machine)
-	c.dir, c.env = u["WorkingDirectory"][0], slices.Concat(c.env, u["Environment"])
-	for key, values := range readUnit(c.t, c.root, strings.TrimPrefix(u["EnvironmentFile"][0], "-")) {
-		c.env = append(c.env, key+"="+values[0])
-	}
 	variables := map[string]string{}
-	for _, e := range c.env {
+	for _, e := range slices.Concat(c.env, u["Environment"]) {
 		key, value, _ := strings.Cut(e, "=")
 		variables[key] = value
 	}
-	command := os.Expand(u["ExecStart"][0], func(key string) string { return variables[key] })
-	return c.start(strings.Fields("prlimit --core=" + u["LimitCORE"][0] + " " + command)...)
+	for _, file := range u["EnvironmentFile"] {
+		file, optional := strings.CutPrefix(file, "-")
+		if _, err := os.Stat(filepath.Join(c.root, file)); err != nil && optional {
+			continue
+		}
+		for key, values := range readUnit(c.t, c.root, file) {
+			variables[key] = values[len(values)-1]
+		}
+	}
+	c.dir, c.env = u["WorkingDirectory"][0], nil
+	for key, value := range variables {
+		c.env = append(c.env, key+"="+value)
+	}
+	line = os.Expand(line, func(key string) string { return variables[key] })
+	return c, strings.Fields("prlimit --core=" + u["LimitCORE"][0] + " " + line)
+}
+
+// start starts the unit's command.
+func (u unit) start(machine *container) *process {
+	c, argv := u.command(machine, u["ExecStart"][0])
+	return c.start(argv...)
+}
+
+// runOnce runs the commands of a oneshot unit to their end.
+func (u unit) runOnce(machine *container) {
+	for _, line := range slices.Concat(u["ExecStart"], u["ExecStartPost"]) {
+		c, argv := u.command(machine, line)
+		c.run(argv...)
+	}
 }
 
 func (u unit) restartsAfter(exitCode int) bool {
@@ -94,7 +119,12 @@ func (u unit) restartsAfter(exitCode int) bool {
 	return u["Restart"][0] == "always" && !slices.Contains(final, strconv.Itoa(exitCode))
 }
 
-const unitPath = "/lib/systemd/system/tierq.service"
+const (
+	unitPath       = "/lib/systemd/system/tierq.service"
+	backupUnitPath = "/lib/systemd/system/tierq-backup.service"
+	timerPath      = "/lib/systemd/system/tierq-backup.timer"
+	backupDir      = "/var/backups/tierq"
+)
 
 func TestDebianPackage(t *testing.T) {
 	t.Parallel()
@@ -164,4 +194,42 @@ hosts:
 	machine.awaitSuccess("bash", "-c", ": </dev/tcp/127.0.0.1/7390")
 	require.Zero(t, witness.stop(syscall.SIGTERM))
 	require.Contains(t, witness.log.String(), `"role":"witness"`)
+}
+
+func TestBackupTimer(t *testing.T) {
+	t.Parallel()
+	machine := newDebian(t)
+	install(machine)
+	require.Equal(t, "tierq 700\n", machine.run("stat", "-c", "%U %a", backupDir))
+	require.Empty(t, machine.run("sh", "-c", "systemd-analyze verify --man=no "+backupUnitPath+" "+timerPath+" 2>&1"))
+	require.Empty(t, machine.run("find", "/etc/systemd", "-name", "tierq*"), "the package enables nothing")
+	service, job := readUnit(t, machine.root, unitPath), readUnit(t, machine.root, backupUnitPath)
+	for key, values := range service {
+		if regexp.MustCompile(`^(Protect|Private|Restrict|SystemCall|NoNew|Capability|Lock|Memory)`).MatchString(key) {
+			require.Equal(t, values, job[key], "the sandboxes differ in %s", key)
+		}
+	}
+	require.Equal(t, []string{"-" + backupDir}, job["ReadWritePaths"])
+
+	server := service.start(machine)
+	machine.send("saved")
+	createBackupToken(machine)
+	machine.run("tierq", "snapshot", "run", backupDir, "--keep", "1") // A run by root must not stop the timer.
+	machine.run("sed", "-i", "s/KEEP=7/KEEP=2/", "/etc/default/tierq-backup")
+	for range 3 {
+		job.runOnce(machine)
+	}
+	own := machine.run("find", backupDir, "-mindepth", "1", "-type", "d", "-user", "tierq")
+	require.Len(t, strings.Fields(own), 2)
+
+	settings := filepath.Join(machine.root, "etc/tierq/client.env")
+	writeFile(t, settings, "TIERQ_ADDR=127.0.0.1:1\nTIERQ_TOKEN_FILE=/missing\n")
+	c, argv := job.command(machine, job["ExecStart"][0]+" --timeout 1s")
+	_, err := c.try("", argv...)
+	require.ErrorContains(t, err, "127.0.0.1:1", "client.env gives the address, but not the token")
+
+	require.Zero(t, server.stop(syscall.SIGTERM))
+	require.Contains(t, machine.run("dpkg", "--purge", "tierq"), "backups in "+backupDir+" are kept")
+	install(machine)
+	machine.run("tierq", "snapshot", "verify", backupDir+"/latest")
 }
