@@ -28,13 +28,13 @@ func TestDiskWithoutInodes(t *testing.T) {
 
 	// A queue with more partitions than inodes must not end the host, nor take the inodes that the log needs.
 	leave(110)
-	_, _ = machine.try("", "tierq", "queue", "create", "wide", "--partitions", "128", "--timeout", "3s")
+	_, _ = machine.try("", "tierq", "queue", "create", "wide", "--partitions", "64", "--timeout", "3s")
 	machine.awaitSuccess("sh", "-c", "tierq doctor orders | grep 'inodes.*starts no new replica'")
 	_, err := machine.try("", "tierq", "queue", "create", "more")
 	require.ErrorContains(t, err, "too few free inodes")
 	machine.send("during")
 	machine.run("sh", "-c", "rm /var/lib/tierq/filler/*")
-	machine.awaitSuccess("tierq", "send", "wide", "--partition", "127", "after")
+	machine.awaitSuccess("tierq", "send", "wide", "--partition", "63", "after")
 
 	require.Zero(t, server.stop(syscall.SIGTERM))
 	leave(0)

@@ -79,8 +79,11 @@ func TestProductionPage(t *testing.T) {
 	}
 	awaitHandled(output)
 
-	require.Contains(t, p.follow(s, "stranger"), "AUTH_FAILED")
-	s.admin.awaitSuccess(shell("tierq audit --call DeleteQueue | grep orders.*AUTH_FAILED")...)
+	require.Contains(t, p.follow(s, "stranger"), "tierq: NOT_AUTHENTICATED")
+	s.refused("TIERQ_TOKEN_FILE=worker.token tierq queue delete orders")
+	for _, record := range []string{"refused.*NOT_AUTHENTICATED", "worker.*default.*orders.*NOT_PERMITTED"} {
+		s.admin.awaitSuccess(shell("tierq audit --call DeleteQueue | grep '" + record + "'")...)
+	}
 	refuseAnotherFleet(t, s)
 
 	s.typed("tierq queue create kept --partitions 3; seq 100 | tierq send kept --lines")

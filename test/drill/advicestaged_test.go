@@ -29,6 +29,7 @@ type examined struct {
 	growths  []*tierqv1.Growth
 	standing *tierqv1.CheckStatusResponse
 	digests  []*tierqv1.ReplicaDigest
+	warnings []*tierqv1.HostWarning // of host 1
 }
 
 // staged returns the details and the remedies of the doctor for a real reading that stage has changed.
@@ -48,6 +49,7 @@ func (a *advising) staged(stage func(*examined)) string {
 
 	e, partition := &doctor.Examination{AllTenants: true}, doctor.Partition{Tenant: a.tenant, Queue: "orders"}
 	e.Fleet(r.status)
+	e.Warnings(1, r.warnings)
 	e.Hosts(r.hosts)
 	e.Tenants(r.tenants)
 	e.Queue(a.tenant, r.q, r.q.Groups)
@@ -85,6 +87,23 @@ func (a *advising) looksAtStaged(looks ...stagedLook) {
 
 func standingOf(replicas ...*tierqv1.ReplicaStanding) func(*examined) {
 	return func(r *examined) { r.standing.Replicas = replicas }
+}
+
+func warningOf(kind string) func(*examined) {
+	return func(r *examined) { r.warnings = []*tierqv1.HostWarning{{Kind: kind}} }
+}
+
+// followsInitAdvice covers the advice that is about the directory of `tierq init`, and changes no fleet.
+func (a *advising) followsInitAdvice() {
+	const create = "tierq init --full a,b --witness c"
+	a.do(a.advice(a.fails("tierq init renew"), "open: init") + strings.TrimPrefix(create, "tierq init"))
+	a.do(a.advice(a.fails(create), "Create: init add") + " --full d")
+	for key, kind := range map[string]string{
+		"certificateExpiring": doctor.WarningCertificateExpiring, "certificateExpired": doctor.WarningCertificateExpired,
+	} {
+		a.do("cp tierq-fleet/hosts/d/host.pem before.pem", a.advice(a.staged(warningOf(kind)), key+": init renew"),
+			"! cmp tierq-fleet/hosts/d/host.pem before.pem")
+	}
 }
 
 func digestsOf(first, second string, secondIndex uint64) func(*examined) {
@@ -169,9 +188,13 @@ func adviseOnRareFindingsOfHosts(a *advising) {
 	for key, stage := range map[string]func(*examined){
 		"apiUnspecified":  func(r *examined) { r.status.Hosts[0].ApiUnspecified = true },
 		"hostUnreachable": func(r *examined) { r.hosts.Hosts[0].Raft = "0.0.0.0:1" },
+		"configDoubtful":  warningOf(doctor.WarningConfig),
+		"handshakeFails":  warningOf(doctor.WarningHandshake),
 	} {
 		a.looks(ownFile.Replace(a.staged(stage)), key+": config check")
 	}
+	a.looks(a.staged(warningOf("of a later version")), "unknownWarning: doctor")
+	a.followsInitAdvice()
 	a.looks(a.do("tierq errors"), "table.go table: doctor")
 	a.looks(code.Unreadable(nil).Text, "Unreadable: doctor")
 	a.looks(a.hints("ui/findings.tsx"), "findings.tsx hint: doctor")

@@ -123,7 +123,8 @@ func (d Dir) Add(request Hosts, now time.Time) (Host, error) {
 		return Host{}, err
 	}
 	if ca.cert.NotAfter.Before(now.Add(hostLife)) {
-		return Host{}, refusef("the CA expires on %s: first run `tierq init renew`", day(ca.cert.NotAfter))
+		return Host{}, refusef("the CA expires on %s: first renew the certificates, which extends the CA",
+			ca.cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	// An id is never used again, even if its host's folder is gone.
 	text, _ := os.ReadFile(d.Path("operator", "last-id"))
@@ -233,5 +234,3 @@ func apiAddresses(hosts []Host) string {
 	}
 	return strings.Join(addresses, ",")
 }
-
-func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }

@@ -31,8 +31,10 @@ if [ -n "$data$*" ] && ! cmp -s host.key /etc/tierq/host.key; then
 	fail "this host is not installed yet: leave --certificates out"
 fi
 
-[ ! -f tierq.deb ] || DEBIAN_FRONTEND=noninteractive apt-get install -qq -y \
-	-o APT::Sandbox::User=root -o Dpkg::Options::=--force-confold ./tierq.deb >/dev/null
+if [ -f tierq.deb ]; then
+	log=$(DEBIAN_FRONTEND=noninteractive apt-get install -y -o Dpkg::Options::=--force-confold ./tierq.deb 2>&1) ||
+		fail "apt-get cannot install the package: $log"
+fi
 [ -f /etc/default/tierq ] || fail "the package of TierQ is not installed: use deploy --package FILE"
 
 if ! report=$(tierq config check host.yaml 2>&1); then
