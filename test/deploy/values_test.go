@@ -13,7 +13,7 @@ import (
 	"github.com/tierq/tierq/node"
 )
 
-// TestChartRefusesWhatAHostWould lists values whose file `tierq config check` refuses or warns of.
+// TestChartRefusesWhatAHostWould lists values whose file `tierq config check` refuses, or that cannot work.
 func TestChartRefusesWhatAHostWould(t *testing.T) {
 	t.Parallel()
 	const (
@@ -29,7 +29,6 @@ func TestChartRefusesWhatAHostWould(t *testing.T) {
 	const operators = ",@rules[1].claim=sub,@rules[1].role=operator,@rules[1].value="
 	render(t, issuer("0", operators+"other,@audience_claim=client_id,@choose_tenant=true"))
 	for values, want := range map[string]string{
-		"secrets.operatorToken=operator":                 "set secrets.tls",
 		trail + "trail.required=true":                    "set secrets.operatorToken",
 		trail + "trail.queue=a b":                        "/trail/queue",
 		trail + "trail.tenant=_restore":                  "/trail/tenant",
@@ -47,7 +46,6 @@ func TestChartRefusesWhatAHostWould(t *testing.T) {
 		issuer("0", ",@jwks_file=keys.json"):             "is not in the pod",
 		issuer("0", ",@jwks_file=a,@ca=b"):               "the host fetches nothing",
 		issuer("0", "") + "," + issuer("1", ""):          "is listed twice",
-		issuer("0", operators+"v*"):                      "move that rule to the top",
 		"backup.enabled=true":                            "backup.claim: name",
 		secure + "backup.enabled=true,backup.claim=some": "backup.tokenSecret",
 	} {
@@ -57,9 +55,9 @@ func TestChartRefusesWhatAHostWould(t *testing.T) {
 	}
 }
 
-func TestChartUpgradesAFleetWithTokensButNoTLS(t *testing.T) {
-	output(t, helm("template tierq --is-upgrade", "secrets.operatorToken=operator"))
-	output(t, helm("template tierq", "secrets.operatorToken=operator,allowTokensWithoutTLS=true"))
+func TestChartWarnsOfTokensWithoutTLS(t *testing.T) {
+	notes := output(t, helm("install tierq --dry-run=client", "secrets.operatorToken=operator"))
+	require.Contains(t, notes, "Without secrets.tls")
 }
 
 func TestChartAdmitsEveryKeyOfAHost(t *testing.T) {

@@ -62,9 +62,6 @@ secrets:
   operatorToken: ""
   # Files that auth.issuers name, such as a CA. The full hosts have each key as /etc/tierq/issuers/KEY.
   issuers: ""
-# An install with secrets.operatorToken needs secrets.tls. Set this for a fleet that already runs without TLS, if its
-# manifests come from `helm template`. `tierq config check` and `tierq doctor` then warn.
-allowTokensWithoutTLS: false
 
 # Login by JWT, which needs secrets.operatorToken.
 auth:

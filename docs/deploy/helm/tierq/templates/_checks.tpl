@@ -1,13 +1,8 @@
-{{/* Refuses the values that the schema admits, but whose file `tierq config check` would refuse or warn of. */}}
+{{/* Refuses values that the schema admits, but whose file `tierq config check` would refuse, or that cannot work. */}}
 {{- define "tierq.checkValues" -}}
 {{- $secrets := .Values.secrets }}
 {{- if lt (add .Values.full.replicas .Values.witness.replicas) 3 }}
 {{- fail "two full hosts need a witness: set witness.replicas=1 or full.replicas=3" }}
-{{- end }}
-{{- /* A running fleet cannot turn TLS on, so an upgrade passes, and NOTES.txt warns. */}}
-{{- if and $secrets.operatorToken (not (or $secrets.tls .Values.allowTokensWithoutTLS .Release.IsUpgrade)) }}
-{{- fail (print "secrets.tls: without TLS between the hosts, whoever reaches a peer port needs no token: "
-  "set secrets.tls, or allowTokensWithoutTLS=true for a fleet that already runs without it") }}
 {{- end }}
 {{- $trail := .Values.trail | default dict }}
 {{- if and (or $trail.tenant $trail.queue $trail.required $trail.create) (not (and $trail.tenant $trail.queue)) }}
@@ -31,7 +26,6 @@
 {{- if hasKey $seen $key }}{{ fail (printf "auth: the %s is listed twice: join the rules" $key) }}{{ end }}
 {{- $_ := set $seen $key true }}
 {{- include "tierq.checkIssuer" (dict "issuer" $issuer "secrets" $secrets) }}
-{{- if not $.Release.IsUpgrade }}{{ include "tierq.checkRuleOrder" $issuer }}{{ end }}
 {{- end }}
 {{- end }}
 
@@ -51,7 +45,7 @@
 {{- range $path := compact (list $i.jwks_file $i.ca $i.token_file) }}
 {{- if and (hasPrefix "/etc/tierq/issuers/" $path) (not $.secrets.issuers) }}
 {{- fail (printf "%s: %s is not in the pod: set secrets.issuers" $at $path) }}
-{{- else if not (regexMatch "^/etc/(tierq|ssl)/" $path) }}
+{{- else if not (hasPrefix "/" $path) }}
 {{- fail (printf "%s: %s is not in the pod: put it into secrets.issuers, and write /etc/tierq/issuers/KEY" $at $path) }}
 {{- end }}
 {{- end }}
@@ -62,28 +56,6 @@
 {{- fail (printf "%s: add its tenant, which only the roles operator and backup may leave out" $at) }}
 {{- else if and (has "backup" $roles) (ne ($rule.tenant | default "default") "default") }}
 {{- fail (printf "%s: the role backup saves all tenants: remove its tenant" $at) }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{/* The first matching rule chooses the tenant, so a tenant's rule can hide a later one for operators. */}}
-{{- define "tierq.checkRuleOrder" -}}
-{{- $singleValued := list "oid" "tid" "sub" "preferred_username" "upn" "email" "client_id" "azp" "appid" }}
-{{- $earlier := list }}
-{{- range $rule := .rules }}
-{{- if contains "operator" ($rule.role | default "" | lower) }}
-{{- range $e := $earlier }}
-{{- $overlap := or (eq $e.value $rule.value)
-  (and (hasSuffix "*" $e.value) (hasPrefix (trimSuffix "*" $e.value) $rule.value))
-  (and (hasSuffix "*" $rule.value) (hasPrefix (trimSuffix "*" $rule.value) $e.value)) }}
-{{- $apart := and (eq $e.claim $rule.claim) (has $e.claim $singleValued) (not $overlap) }}
-{{- if and (not $apart) (ne ($e.tenant | default "default") ($rule.tenant | default "default")) }}
-{{- fail (printf "auth: the rule for %s=%s hides the operators' rule for %s=%s: move that rule to the top"
-  $e.claim $e.value $rule.claim $rule.value) }}
-{{- end }}
-{{- end }}
-{{- else }}
-{{- $earlier = append $earlier $rule }}
 {{- end }}
 {{- end }}
 {{- end }}
