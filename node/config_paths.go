@@ -95,6 +95,8 @@ func sameContent(a, b string) bool {
 // shellOnly matches what a shell would expand, and this file does not.
 var shellOnly = regexp.MustCompile(`^~[^/]|(^|/)\$[A-Za-z_]`)
 
+var urlPrefix = regexp.MustCompile(`^\w+://`)
+
 func (f *configFile) readPath(key string, path *string, kind pathKind) {
 	written, _ := f.Written(key)
 	if *path == "" && !strings.Contains(written, "${") {
@@ -103,6 +105,9 @@ func (f *configFile) readPath(key string, path *string, kind pathKind) {
 	if shellOnly.MatchString(written) {
 		f.Notef(yamlfile.Ambiguous, key, "%.200q is taken as it is written: write ${NAME} for a variable, "+
 			"and ~/ for your own home directory", written)
+	}
+	if urlPrefix.MatchString(written) {
+		f.Notef(yamlfile.Ambiguous, key, "%.200q is taken as a local path, not as a URL: write a local path", written)
 	}
 	f.expandHome(key, path)
 	unset := slices.IndexFunc(f.Findings, func(u yamlfile.Finding) bool {

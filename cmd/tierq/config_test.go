@@ -36,6 +36,7 @@ hosts:
 		"colour: red\nlog: []":                  `(?s)^LEVEL.*error +7 +unknown key.*error +8 +log`,
 		"api_tls: {cert: c.pem, key: k.pem}":    `error +7 +api_tls.cert.*c.pem`,
 		"auth: {operator_token_file: none}":     `error +7 +auth.operator_token_file: open none`,
+		"data: s3://bucket":                     `warning +7 +data: .* is taken as a local path`,
 		"data: host.yaml":                       `error +7 +data: .* is a file`,
 	} {
 		out, exit := check(more)

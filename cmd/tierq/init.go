@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -46,7 +47,7 @@ func initCommand(a *app) *cobra.Command {
 			if len(args) > 0 && strings.Contains(args[0], ".") || len(args) > 1 {
 				return usagef("name the hosts by their roles, as in --full q1,q2 --witness q3")
 			}
-			return noUnknownCommand(c, args)
+			return cmp.Or(noUnknownCommand(c, args), checkDirectories(c, nil))
 		},
 		RunE: func(*cobra.Command, []string) error {
 			dir := fleetdir.Dir(f.dir)

@@ -97,7 +97,7 @@ func TestProductionPage(t *testing.T) {
 	// The connections between the hosts are older than their certificates.
 	s.machines["q3.example"].run("systemctl", "restart", "tierq")
 	p.follow(s, "add")
-	require.Regexp(t, `(?m)^4 +full`, s.typed("tierq host list"))
+	s.admin.awaitSuccess(shell("tierq host list | grep -E '^4 +full +[a-z]+ +yes +[1-9]'")...) // It has replicas.
 	awaitCleanDoctor(s)
 
 	worker.stop(syscall.SIGKILL)

@@ -70,6 +70,7 @@ func (s *site) replace(name string) {
 	}
 	m := s.newMachine(name, s.spaces[name])
 	require.NoError(s.t, os.Remove(filepath.Join(m.root, "tmp/tierq.deb")))
+	m.run("install", "-d", "-m", "700", "/var/lib/tierq/lost+found") // as on a disk of its own
 	s.machines[name] = m
 	writeFile(s.t, filepath.Join(s.admin.root, "etc/machines", name), m.ns.name+" "+m.root+"\n")
 }

@@ -39,7 +39,7 @@ done
 
 staged=$(mktemp -d)
 trap 'rm -rf "$staged"' EXIT
-failed=
+failed='' joined=''
 for host; do
 	host=$(basename -- "$host")
 	echo "== $host"
@@ -53,6 +53,7 @@ for host; do
 		tar -C "$dir/host" -xof -
 		[ "$(id -u)" = 0 ] || sudo="sudo -n"
 		${sudo:-} sh "$dir/host/install" '"$options"\'; then
+		[ ! -f "$hosts/$host/join.token" ] || joined=yes
 		rm -f "$hosts/$host/join.token" # It is valid only once.
 	else
 		failed="$failed $host"
@@ -63,12 +64,21 @@ done
 	exit 1
 }
 
-# A new fleet forms only when all of its hosts run.
-[ "$named" = 0 ] && [ -z "$options" ] && command -v tierq >/dev/null || exit 0
+# A new fleet forms only when all of its hosts run, so there is nothing to wait for after one of them.
+if [ -n "$options" ] || { [ "$named" != 0 ] && [ -z "$joined" ]; } || ! command -v tierq >/dev/null; then
+	exit 0
+fi
+ready() {
+	tierq queue list >/dev/null && status=$(tierq status) || return 1
+	for host; do
+		id=$(sed -n 's/^host: *//p' "$hosts/$(basename -- "$host")/host.yaml")
+		echo "$status" | grep -Eq "^$id +[a-z]+ +yes" || { echo "$status" && return 1; }
+	done
+}
 # shellcheck source=/dev/null
 . "$hosts/../operator/env"
 deadline=$(($(date +%s) + 120))
-until why=$(tierq queue list 2>&1); do
+until why=$(ready "$@" 2>&1); do
 	if [ "$(date +%s)" -ge "$deadline" ]; then
 		echo "$why" >&2
 		echo "deploy: the fleet is not ready: check the firewalls, and run journalctl -u tierq on each machine" >&2

@@ -25,7 +25,7 @@ put() {
 
 [ $# = 0 ] || [ "$*" = --certificates ] || fail "usage: install [--certificates]"
 [ "$(id -u)" = 0 ] || fail "run this script as root"
-data=$(ls -A /var/lib/tierq 2>/dev/null || true)
+data=$(find /var/lib/tierq/ -mindepth 1 -maxdepth 1 ! -name lost+found 2>/dev/null || true)
 if [ -n "$data$*" ] && ! cmp -s host.key /etc/tierq/host.key; then
 	[ -z "$data" ] || fail "/var/lib/tierq has the data of another host: use an empty machine, or the host's own folder"
 	fail "this host is not installed yet: leave --certificates out"
@@ -69,8 +69,10 @@ if systemctl is-active --quiet tierq; then
 	exit 0
 fi
 if [ -f join.token ]; then
+	chown tierq: /var/lib/tierq/ # A new disk belongs to root until the service has started.
 	put join.token
 	trap 'rm -f /etc/tierq/join.token' EXIT
+	cd /etc/tierq # The user tierq cannot read this folder.
 	runuser -u tierq -- tierq host join --config /etc/tierq/host.yaml --token-file /etc/tierq/join.token >/dev/null
 fi
 systemctl enable --quiet --now tierq
