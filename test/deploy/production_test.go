@@ -108,7 +108,7 @@ func TestProductionPage(t *testing.T) {
 	require.Regexp(t, `tierq token create default .*consume:orders`, restored)
 	var bodies []string
 	await(t, "the restored messages arrive", func() error {
-		bodies = append(bodies, strings.Fields(s.typed("tierq receive kept --ack --max 100 --wait 5s"))...)
+		bodies = append(bodies, strings.Fields(s.typed("tierq receive kept --ack --max 100 --wait 5s 2>summary"))...)
 		return unless(len(bodies) >= 100, nil, "%d messages", len(bodies))
 	})
 	require.ElementsMatch(t, strings.Fields(s.typed("seq 100")), bodies)
