@@ -43,7 +43,8 @@ func commandWords(c *cobra.Command) string {
 }
 
 func isHarmless(c *cobra.Command) bool {
-	return c.HasSubCommands() && commandWords(c) != "init" || slices.ContainsFunc(harmlessCommands, func(name string) bool {
+	onlyParent := c.HasSubCommands() && commandWords(c) != "init"
+	return onlyParent || slices.ContainsFunc(harmlessCommands, func(name string) bool {
 		return strings.HasPrefix(commandWords(c)+" ", name+" ")
 	})
 }

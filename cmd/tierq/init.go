@@ -100,20 +100,24 @@ func initAdd(a *app) *cobra.Command {
 
 func initRenew(a *app) *cobra.Command {
 	var f initFlags
-	return f.register(&cobra.Command{
+	var step string
+	c := f.register(&cobra.Command{
 		Use:   "renew",
 		Short: "renew the certificates of all hosts for a year",
 		Long: "Replace the certificate in each host's folder, and print how to deploy it. The keys and names stay\n" +
 			"the same, so no host needs a restart, and clients need no change. In the CA's last two years the\n" +
-			"command also extends the CA, and clients then need the new client/ca.pem before the old one expires.",
+			"command also extends the CA, and clients then need the new client/ca.pem before the old one expires.\n\n" +
+			"To replace the CA, for example after a key was stolen, run the command with --new-ca add, then\n" +
+			"switch, then drop, and deploy after each step. Give clients the new client/ca.pem after add, and\n" +
+			"again after drop.",
 		RunE: func(*cobra.Command, []string) error {
 			dir := fleetdir.Dir(f.dir)
-			hosts, extended, err := dir.Renew(f.hosts.SANs, time.Now())
+			hosts, extended, err := dir.Renew(f.hosts.SANs, fleetdir.CAStep(step), time.Now())
 			if err != nil {
 				return initError(err)
 			}
-			if extended {
-				a.complain("the CA was extended too: give " + dir.Path("client", "ca.pem") + " to all clients")
+			if extended || step != "" && fleetdir.CAStep(step) != fleetdir.SwitchCA {
+				a.complain("the CA's certificate has changed too: give " + dir.Path("client", "ca.pem") + " to all clients")
 			}
 			steps := []string{shellLine(deployOf(dir), "--certificates"), "tierq doctor"}
 			if hosts[0].Local() {
@@ -122,6 +126,8 @@ func initRenew(a *app) *cobra.Command {
 			return a.printInit(dir, hosts, steps)
 		},
 	}, false)
+	c.Flags().StringVar(&step, "new-ca", "", "step of replacing the CA: add, switch or drop")
+	return c
 }
 
 func initError(err error) error {

@@ -91,7 +91,9 @@ func TestProductionPage(t *testing.T) {
 	p.follow(s, "backup")
 	require.Contains(t, s.refused("TIERQ_TOKEN_FILE=/etc/tierq/backup.token tierq queue delete kept"), "NOT_PERMITTED")
 
-	for n := range renewUnderLoad(t, s, founders, func() { p.follow(s, "renew") }) {
+	reference := &page{t, namedBlock.FindAllStringSubmatch(readFile(t, repository, "docs/reference/security.md"), -1)}
+	renewals := []func(){func() { p.follow(s, "renew") }, func() { reference.follow(s, "replace-ca") }}
+	for n := range renewUnderLoad(t, s, founders, renewals) {
 		awaitHandled(fmt.Sprintf("handled load-%d\n", n))
 	}
 	// The connections between the hosts are older than their certificates.
@@ -159,9 +161,9 @@ func trustFleet(t *testing.T, s *site, name string) *tls.Config {
 	return &tls.Config{RootCAs: roots, ServerName: name}
 }
 
-// renewUnderLoad publishes, each time on a new connection, from before renew until all hosts show new certificates. It
-// returns the number of messages.
-func renewUnderLoad(t *testing.T, s *site, hosts []string, renew func()) int {
+// renewUnderLoad publishes, each time on a new connection, from before each renewal until all hosts show new
+// certificates. It returns the number of messages.
+func renewUnderLoad(t *testing.T, s *site, hosts []string, renewals []func()) int {
 	serial := func(name string) string {
 		conn, err := tls.Dial("tcp", net.JoinHostPort(s.spaces[name].address, "7190"), trustFleet(t, s, name))
 		require.NoError(t, err)
@@ -188,19 +190,21 @@ func renewUnderLoad(t *testing.T, s *site, hosts []string, renew func()) int {
 		})
 	}
 
-	serials, pids := map[string]string{}, map[string]int{}
-	for _, name := range hosts {
-		serials[name], pids[name] = serial(name), s.pid(s.machines[name])
-	}
 	awaitMore()
-	renew()
-	for _, name := range hosts {
-		await(t, name+" shows its new certificate", func() error {
-			return unless(serial(name) != serials[name], nil, "it shows the old one")
-		})
-		require.Equal(t, pids[name], s.pid(s.machines[name]), "no host restarts")
+	for _, renew := range renewals {
+		serials, pids := map[string]string{}, map[string]int{}
+		for _, name := range hosts {
+			serials[name], pids[name] = serial(name), s.pid(s.machines[name])
+		}
+		renew()
+		for _, name := range hosts {
+			await(t, name+" shows its new certificate", func() error {
+				return unless(serial(name) != serials[name], nil, "it shows the old one")
+			})
+			require.Equal(t, pids[name], s.pid(s.machines[name]), "no host restarts")
+		}
+		awaitMore()
 	}
-	awaitMore()
 	stop.Store(true)
 	require.NoError(t, <-ended)
 	return int(sent.Load())

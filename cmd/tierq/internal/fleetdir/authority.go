@@ -1,7 +1,6 @@
 package fleetdir
 
 import (
-	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -12,6 +11,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -24,10 +24,11 @@ const (
 
 // authority is the fleet's CA.
 type authority struct {
-	cert *x509.Certificate
-	key  crypto.Signer
-	// bundle is ca.pem. It begins with cert, and may have further roots.
-	bundle, keyPEM []byte
+	cert   *x509.Certificate
+	key    crypto.Signer
+	keyPEM []byte
+	// others are the further roots of ca.pem, while the CA is being replaced.
+	others []*x509.Certificate
 }
 
 func newAuthority(now time.Time) (*authority, error) {
@@ -42,14 +43,30 @@ func newAuthority(now time.Time) (*authority, error) {
 	return ca, ca.extend(now)
 }
 
+// loadAuthority takes the root that belongs to the key, wherever the file has it.
 func loadAuthority(certFile, keyFile string) (*authority, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	roots, err := readCertificates(certFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the CA: %w", err)
+		return nil, err
 	}
-	bundle, err := os.ReadFile(certFile)
-	return &authority{cert: pair.Leaf, key: pair.PrivateKey.(crypto.Signer), bundle: bundle}, err
+	keyPEM, err := os.ReadFile(keyFile)
+	if err != nil {
+		return nil, err
+	}
+	for i, root := range roots {
+		if pair, err := tls.X509KeyPair(certificatePEM(root), keyPEM); err == nil {
+			return &authority{root, pair.PrivateKey.(crypto.Signer), keyPEM, slices.Delete(roots, i, i+1)}, nil
+		}
+	}
+	return nil, fmt.Errorf("%s is not the key of a CA in %s", keyFile, certFile)
 }
+
+func (ca *authority) roots() []*x509.Certificate {
+	return append([]*x509.Certificate{ca.cert}, ca.others...)
+}
+
+// bundle returns ca.pem.
+func (ca *authority) bundle() []byte { return certificatePEM(ca.roots()...) }
 
 // extend signs the CA's own certificate again. Its name and key stay, so the old and the new certificate verify the
 // same hosts.
@@ -60,8 +77,6 @@ func (ca *authority) extend(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	_, others := pem.Decode(ca.bundle)
-	ca.bundle = append(certificatePEM(der), others...)
 	ca.cert, err = x509.ParseCertificate(der)
 	return err
 }
@@ -80,13 +95,9 @@ func (ca *authority) sign(template x509.Certificate, key crypto.PublicKey, now t
 
 // signed reports whether a root of the bundle has signed cert, however long ago.
 func (ca *authority) signed(cert *x509.Certificate) bool {
-	for block, rest := pem.Decode(ca.bundle); block != nil; block, rest = pem.Decode(rest) {
-		root, err := x509.ParseCertificate(block.Bytes)
-		if err == nil && bytes.Equal(root.RawSubject, cert.RawIssuer) && cert.CheckSignatureFrom(root) == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ca.roots(), func(root *x509.Certificate) bool {
+		return cert.CheckSignatureFrom(root) == nil
+	})
 }
 
 func newKey() (crypto.Signer, []byte, error) {
@@ -98,19 +109,26 @@ func newKey() (crypto.Signer, []byte, error) {
 	return key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }
 
-func certificatePEM(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+func certificatePEM(certs ...*x509.Certificate) (text []byte) {
+	for _, c := range certs {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	return text
 }
 
-func readCertificate(path string) (*x509.Certificate, error) {
+// readCertificates returns at least one certificate.
+func readCertificates(path string) ([]*x509.Certificate, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	if block, _ := pem.Decode(raw); block != nil {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			return cert, nil
-		}
+	var der []byte
+	for block, rest := pem.Decode(raw); block != nil; block, rest = pem.Decode(rest) {
+		der = append(der, block.Bytes...)
 	}
-	return nil, fmt.Errorf("%s holds no certificate: copy the file back from its host", path)
+	certs, err := x509.ParseCertificates(der)
+	if err != nil || len(certs) == 0 {
+		return nil, fmt.Errorf("%s is not a file of certificates: copy it back from a host", path)
+	}
+	return certs, nil
 }

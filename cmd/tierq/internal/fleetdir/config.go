@@ -47,7 +47,8 @@ func (h *Host) config(fleet []Host) []byte {
 	}
 	text = fmt.Appendf(text, "admin: %s\n\nhosts:\n", h.address("127.0.0.1", 3))
 	for _, other := range fleet {
-		text = fmt.Appendf(text, "  - {id: %d, role: %s, raft: %q, peer: %q", other.ID, other.Role, other.Raft, other.Peer)
+		text = fmt.Appendf(text, "  - {id: %d, role: %s, raft: %q, peer: %q",
+			other.ID, other.Role, other.Raft, other.Peer)
 		if other.API != "" {
 			text = fmt.Appendf(text, ", api: %q", other.API)
 		}

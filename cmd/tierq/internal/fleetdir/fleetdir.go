@@ -6,7 +6,8 @@
 //	operator/     ca.pem, ca.key, operator.token, env for the operator's shell, and last-id
 //	client/       ca.pem and client.env, for applications; no secrets
 //
-// The hosts' folders are the only list of hosts. Only Renew replaces files that users have, and only certificates.
+// The hosts' folders are the only list of hosts. Only Renew replaces files that users have, and only those of the CA
+// and the certificates.
 package fleetdir
 
 import (
@@ -81,14 +82,14 @@ func (d Dir) Create(request Hosts, now time.Time) ([]Host, error) {
 	}
 	all := files{
 		".gitignore":              {[]byte("*\n"), public},
-		"operator/ca.pem":         {ca.bundle, public},
+		"operator/ca.pem":         {ca.bundle(), public},
 		"operator/ca.key":         {ca.keyPEM, secret},
 		"operator/operator.token": {token, secret},
 		"operator/last-id":        {fmt.Appendln(nil, len(hosts)), public},
 		"operator/env": {fmt.Appendf(nil, "export TIERQ_ADDR=%s\nexport TIERQ_CA=%s\nexport TIERQ_TOKEN_FILE=%s\n",
 			apiAddresses(hosts), shellWord(filepath.Join(path, "operator", "ca.pem")),
 			shellWord(filepath.Join(path, "operator", "operator.token"))), public},
-		"client/ca.pem": {ca.bundle, public},
+		"client/ca.pem": {ca.bundle(), public},
 		"client/client.env": {
 			fmt.Appendf(nil, "TIERQ_ADDR=%s\nTIERQ_CA=%s\n", apiAddresses(hosts), shellWord(clientCA)), public},
 	}
@@ -161,46 +162,11 @@ func (d Dir) Add(request Hosts, now time.Time) (Host, error) {
 	return h, replace(d.Path("operator", "last-id"), fmt.Appendln(nil, h.ID))
 }
 
-// Renew gives each host a new certificate for its key and names. If the CA would expire before these certificates or
-// the next ones, Renew extends it too, with the same key, and reports that. An interrupted call can be repeated.
-func (d Dir) Renew(sans []string, now time.Time) (hosts []Host, extendedCA bool, err error) {
-	if err := checkSANs(sans); err != nil {
-		return nil, false, err
-	}
-	ca, hosts, err := d.open()
-	if err != nil {
-		return nil, false, err
-	}
-	if extendedCA = ca.cert.NotAfter.Before(now.Add(2 * hostLife)); extendedCA {
-		if err := ca.extend(now); err != nil {
-			return nil, false, err
-		}
-	}
-	for i := range hosts {
-		h := &hosts[i]
-		cert, err := h.issue(ca, h.cert.PublicKey, append(h.sans, sans...), now)
-		if err != nil {
-			return nil, false, err
-		}
-		folder := Dir(d.Path("hosts", h.Folder))
-		err = errors.Join(replace(folder.Path("ca.pem"), ca.bundle), replace(folder.Path("host.pem"), cert))
-		if err != nil {
-			return nil, false, err
-		}
-	}
-	for _, folder := range []string{"client", "operator"} {
-		if err := replace(d.Path(folder, "ca.pem"), ca.bundle); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, false, err
-		}
-	}
-	return hosts, extendedCA, nil
-}
-
 // open reads the CA and the hosts, of which there is at least one. The hosts are sorted by id.
 func (d Dir) open() (*authority, []Host, error) {
 	ca, err := loadAuthority(d.Path("operator", "ca.pem"), d.Path("operator", "ca.key"))
 	if err != nil {
-		return nil, nil, refusef("--dir: %v: name the directory that `tierq init` has written", err)
+		return nil, nil, refusef("--dir: read the CA: %v: name the directory that `tierq init` has written", err)
 	}
 	entries, _ := os.ReadDir(d.Path("hosts"))
 	var hosts []Host

@@ -47,11 +47,11 @@ func load(t *testing.T, d Dir, folder string) *node.Config {
 }
 
 func verify(t *testing.T, d Dir, folder, roots, name string, now time.Time) error {
-	cert, err := readCertificate(d.Path("hosts", folder, "host.pem"))
+	chain, err := readCertificates(d.Path("hosts", folder, "host.pem"))
 	require.NoError(t, err)
 	pool := x509.NewCertPool()
 	require.True(t, pool.AppendCertsFromPEM([]byte(roots)))
-	_, err = cert.Verify(x509.VerifyOptions{Roots: pool, DNSName: name, CurrentTime: now})
+	_, err = chain[0].Verify(x509.VerifyOptions{Roots: pool, DNSName: name, CurrentTime: now})
 	return err
 }
 
@@ -127,7 +127,8 @@ func TestAdd(t *testing.T) {
 	h, err := add("q4")
 	require.NoError(t, err)
 	cfg := load(t, d, "q4")
-	assert.Equal(t, []any{uint64(4), 4, time.Hour, ":7188"}, []any{h.ID, len(cfg.Hosts), cfg.RepairAfter, cfg.Listen.API})
+	assert.Equal(t, []any{uint64(4), 4, time.Hour, ":7188"},
+		[]any{h.ID, len(cfg.Hosts), cfg.RepairAfter, cfg.Listen.API})
 	assert.NoError(t, verify(t, d, "q4", before["q3/ca.pem"], "lb", time.Now()))
 	assert.Error(t, verify(t, d, "q4", before["q3/ca.pem"], "10.0.0.2", time.Now()))
 	assert.Subset(t, contents(t, d.Path("hosts")), before)
@@ -151,7 +152,7 @@ func TestRenewEveryYear(t *testing.T) {
 	for range 12 {
 		now = now.Add(hostLife - 14*24*time.Hour)
 		clientCA := contents(t, string(d))["client/ca.pem"]
-		hosts, extended, err := d.Renew([]string{"*.lb"}, now)
+		hosts, extended, err := d.Renew([]string{"*.lb"}, "", now)
 		require.NoError(t, err)
 		require.WithinDuration(t, now.Add(hostLife), hosts[2].Expires(), time.Second)
 		all := contents(t, string(d))
@@ -175,7 +176,39 @@ func TestRenewRefusesAnotherFleetsHost(t *testing.T) {
 	d := create(t)
 	require.NoError(t, os.Rename(create(t).Path("hosts", "q3"), d.Path("hosts", "stranger")))
 	before := contents(t, string(d))
-	_, _, err := d.Renew(nil, time.Now())
+	_, _, err := d.Renew(nil, "", time.Now())
 	require.ErrorContains(t, err, "is not from the CA")
 	require.Equal(t, before, contents(t, string(d)))
+}
+
+func TestReplaceTheCA(t *testing.T) {
+	d, now := create(t), time.Now()
+	stolen := Dir(t.TempDir())
+	require.NoError(t, os.CopyFS(string(stolen), os.DirFS(string(d))))
+	refused := func(step CAStep) {
+		before := contents(t, string(d))
+		_, _, err := d.Renew(nil, step, now)
+		require.ErrorContains(t, err, "in this order")
+		require.Equal(t, before, contents(t, string(d)))
+	}
+	refused(SwitchCA)
+	refused("yes")
+	for _, step := range []CAStep{AddCA, AddCA, SwitchCA, SwitchCA, DropCA, DropCA} {
+		before := Dir(t.TempDir())
+		require.NoError(t, os.CopyFS(string(before), os.DirFS(string(d))))
+		_, _, err := d.Renew(nil, step, now)
+		require.NoError(t, err)
+		// While a step is deployed, hosts with the old and the new files meet.
+		for _, pair := range [][2]Dir{{before, d}, {d, before}} {
+			roots := contents(t, string(pair[1]))["hosts/q3/ca.pem"]
+			require.NoError(t, verify(t, pair[0], "q1.example", roots, "lb", now), step)
+		}
+		if step == AddCA {
+			refused(DropCA)
+		}
+	}
+	all := contents(t, string(d))
+	require.Error(t, verify(t, stolen, "q1.example", all["client/ca.pem"], "lb", now))
+	require.Len(t, all, len(contents(t, string(stolen))))
+	load(t, d, "q1.example")
 }

@@ -153,7 +153,7 @@ func (h *Host) issue(ca *authority, key crypto.PublicKey, sans []string, now tim
 	if h.cert, err = ca.sign(template, key, now); err != nil {
 		return nil, err
 	}
-	return certificatePEM(h.cert.Raw), nil
+	return certificatePEM(h.cert), nil
 }
 
 // files returns the folder of a new host. A witness serves no clients, so it gets no token.
@@ -165,7 +165,7 @@ func (h *Host) files(ca *authority, config, token []byte, sans []string, now tim
 	cert, err := h.issue(ca, key.Public(), sans, now)
 	all := files{
 		"host.yaml": {config, public}, "host.pem": {cert, public}, "host.key": {keyPEM, secret},
-		"ca.pem": {ca.bundle, public},
+		"ca.pem": {ca.bundle(), public},
 	}
 	if h.Role == node.RoleFull {
 		all["operator.token"] = file{token, secret}
@@ -185,9 +185,11 @@ func readHost(folder string) (Host, error) {
 	name, port, _ := net.SplitHostPort(h.Raft)
 	raftPort, _ := strconv.Atoi(port)
 	h.name, h.port = name, raftPort-1
-	if h.cert, err = readCertificate(filepath.Join(folder, "host.pem")); err != nil {
+	chain, err := readCertificates(filepath.Join(folder, "host.pem"))
+	if err != nil {
 		return Host{}, err
 	}
+	h.cert = chain[0]
 	h.sans = slices.Clone(h.cert.DNSNames)
 	for _, ip := range h.cert.IPAddresses {
 		h.sans = append(h.sans, ip.String())

@@ -47,7 +47,8 @@ fi
 if [ $# -gt 0 ]; then
 	put ca.pem
 	put host.pem
-	echo "The certificates are in place. A running host uses them within a second."
+	sleep 2 # A host reads the files every second, and the next step of replacing the CA must not overtake this one.
+	echo "The certificates are in place."
 	exit 0
 fi
 
