@@ -8,14 +8,14 @@ import (
 	"github.com/tierq/tierq/host"
 )
 
-const backupNote = " Absent in a development fleet, and while the fleet has no queues or an upgrade is unfinished."
-
 var (
 	descBackupAge = prometheus.NewDesc("tierq_backup_age_seconds",
 		"Time since the last verified backup of all tenants began. Without a backup, the time since this host "+
-			"joined the fleet."+backupNote, nil, nil)
+			"joined the fleet. Absent in a development fleet, and while the fleet has no queues or an upgrade is "+
+			"unfinished.", nil, nil)
 	descBackupTime = prometheus.NewDesc("tierq_backup_last_success_timestamp_seconds",
-		"When the last verified backup of all tenants began, as a Unix time. 0 means never."+backupNote, nil, nil)
+		"When the last verified backup of all tenants began, as a Unix time. 0 means never. Absent whenever the "+
+			"backup's age is.", nil, nil)
 )
 
 // expectBackups makes a host report the age of its fleet's last backup. A development fleet needs no backup.

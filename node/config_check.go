@@ -33,11 +33,11 @@ func CheckConfig(path string) (*Config, []yamlfile.Finding, error) {
 	f.checkIssuerFiles()
 	stores, err := f.cfg.openCerts(zap.NewNop())
 	f.noteInvalid(err)
+	_, err = f.cfg.operatorToken()
+	f.noteInvalid(err)
 	for _, warning := range f.cfg.fileWarnings(stores, time.Now()) {
 		f.noteText(yamlfile.Ambiguous, warning.Detail)
 	}
-	_, err = f.cfg.operatorToken()
-	f.noteInvalid(err)
 	return &f.cfg, f.Findings, nil
 }
 

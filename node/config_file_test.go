@@ -166,7 +166,7 @@ func TestLiteralPathsOfTheFirstReleaseAreStillUsed(t *testing.T) {
 	for _, tc := range []struct{ yaml, written, inside string }{
 		{"data: %s", "~/it's", "identity.json"},
 		{"data: %s", "${HOME}/it's", "wal"},
-		{"auth: {operator_token_file: %q}", "~/it's", ""},
+		{"auth: {required: true, operator_token_file: %q}", "~/it's", ""},
 		{"api_tls: {cert: c, key: %q}", "${HOME}/it's", ""},
 	} {
 		home := filepath.Join(t.TempDir(), "home")

@@ -276,13 +276,15 @@ func (s *Store) reloadLocked() (bool, error) {
 	if err != nil {
 		if s.failed != err.Error() || !equal(s.refused, raw) {
 			s.failed, s.refused = err.Error(), raw
-			s.opts.Logger.Error("the certificate files changed and cannot be used: the former ones stay in use", zap.Error(err), zap.Time("ends", old.expiry.Time))
+			s.opts.Logger.Error("the certificate files changed and cannot be used: the former ones stay in use",
+				zap.Error(err), zap.Time("ends", old.expiry.Time))
 		}
 		return false, err
 	}
 	s.failed, s.refused = "", [3][]byte{}
 	s.current.Store(m)
-	s.opts.Logger.Info("the certificate files changed and are in use for new connections", zap.String("cert", s.opts.Cert), zap.String("ca", s.opts.CA), zap.Time("ends", m.expiry.Time))
+	s.opts.Logger.Info("the certificate files changed and are in use for new connections",
+		zap.String("cert", s.opts.Cert), zap.String("ca", s.opts.CA), zap.Time("ends", m.expiry.Time))
 	return true, nil
 }
 

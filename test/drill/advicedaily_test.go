@@ -295,7 +295,8 @@ func adviseOnAccess(a *advising) {
 		a.changes(func() { require.Contains(a.t, a.do(chosen.Replace(line)), "SECRET_ACCESS_KEY") }, "token")
 	}
 	a.set("CONFIG", a.f.Host(1).Config)
-	a.do(`touch empty; sed "s|operator_token_file: [^}]*|operator_token_file: $PWD/empty|" $CONFIG > host.yaml`)
+	a.do(`install -m 600 /dev/null empty`,
+		`sed "s|operator_token_file: [^}]*|operator_token_file: $PWD/empty|" $CONFIG > host.yaml`)
 	a.refusal("tierq config check host.yaml", "operatorToken: token generate")
 	a.do("tierq queue delete c/q; tierq tenant delete a; tierq tenant delete b; tierq tenant delete c")
 }
