@@ -121,7 +121,6 @@ func TestRunbookCommands(t *testing.T) {
 		pages = append(pages, found...)
 	}
 	require.NotEmpty(t, pages)
-	typed := regexp.MustCompile("(?m)(?:`tierq ([^`\\n]+)`|^tierq (.+)$)") // in a text, or a line of a block
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
@@ -129,23 +128,46 @@ func TestRunbookCommands(t *testing.T) {
 		if strings.HasPrefix(filepath.Base(page), "FORMAT") || strings.Contains(string(text), "by `make docs`;") {
 			continue
 		}
-		for _, m := range typed.FindAllStringSubmatch(string(text), -1) {
+		for _, line := range typedCommands(string(text)) {
 			var path []string
-			line := regexp.MustCompile(` [#>|] `).Split(m[1]+m[2], 2)[0] // what the shell takes
-			words := strings.Fields(line)
+			words := strings.Fields(line)[1:]
 			for len(path) < len(words) && strings.ToLower(words[len(path)]) == words[len(path)] && words[len(path)][0] != '-' {
 				path = append(path, words[len(path)])
 			}
 			c, rest, err := (&app{}).rootCommand().Find(path)
-			require.NoError(t, err, "%s: %s", page, m[0])
-			require.True(t, len(rest) == 0 || !c.HasSubCommands(), "%s: %s", page, m[0]) // the rest are arguments
-			require.True(t, c.Runnable(), "%s: %s", page, m[0])
+			require.NoError(t, err, "%s: %s", page, line)
+			require.True(t, len(rest) == 0 || !c.HasSubCommands(), "%s: %s", page, line) // the rest are arguments
+			require.True(t, c.Runnable(), "%s: %s", page, line)
 			for _, w := range words {
 				if name, ok := strings.CutPrefix(w, "--"); ok {
 					name, _, _ = strings.Cut(name, "=")
-					require.NotNil(t, c.Flag(name), "%s: %s has no flag --%s", page, m[0], name)
+					require.NotNil(t, c.Flag(name), "%s: %s has no flag --%s", page, line, name)
 				}
 			}
 		}
 	}
+}
+
+// typedCommands returns the tierq commands of a page, from code spans and lines that begin with one. Such a line may
+// chain further commands; other programs, comments and redirections are left out.
+func typedCommands(page string) []string {
+	var commands []string
+	for _, m := range regexp.MustCompile("(?m)`(tierq [^`\\n]+)`|^(tierq .+)$").FindAllStringSubmatch(page, -1) {
+		line, _, _ := strings.Cut(m[1]+m[2], " # ")
+		for _, command := range regexp.MustCompile(` (\||\|\||&&) `).Split(line, -1) {
+			command, _, _ = strings.Cut(command, " > ")
+			if strings.HasPrefix(command, "tierq ") {
+				commands = append(commands, command)
+			}
+		}
+	}
+	return commands
+}
+
+func TestTypedCommands(t *testing.T) {
+	page := "Run `tierq doctor` first.\n" +
+		"tierq init renew && fleet/deploy --certificates\n" +
+		"tierq queue list --json | jq --raw-output . > out || tierq status # not && tierq this\n"
+	require.Equal(t, []string{"tierq doctor", "tierq init renew", "tierq queue list --json", "tierq status"},
+		typedCommands(page))
 }
