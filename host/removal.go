@@ -43,14 +43,19 @@ func removesReceiver(m raftpb.Message) bool {
 	return false
 }
 
-// isQuorumWithWitness says whether a replica is one of two full voters beside a witness.
+// isQuorumWithWitness says whether a replica is one of two full voters beside a witness, with no further voter.
+// A lost voter counts toward the quorum until it is removed, so a commit then needs all the others.
 func isQuorumWithWitness(p catalog.Placement, replica uint64) bool {
 	full, witnesses, among := 0, 0, false
-	for _, r := range p.Replicas {
-		if isFullVoter(r) {
-			full, among = full+1, among || uint64(r.ID) == replica
-		} else if r.Birth == catalog.BirthWitness && !r.State.Gone() { // The catalog hears late that it votes.
+	for _, r := range p.Seats() {
+		switch {
+		case r.Birth == catalog.BirthNonVoting && !r.Member:
+		case r.State == catalog.ReplicaLost:
+			return false
+		case r.Birth == catalog.BirthWitness: // The catalog hears late that it votes.
 			witnesses++
+		default:
+			full, among = full+1, among || uint64(r.ID) == replica
 		}
 	}
 	return among && full == 2 && witnesses == 1

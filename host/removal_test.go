@@ -8,6 +8,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/queue"
 )
 
 // removal is a Replicate whose entry 11 removes a replica.
@@ -58,4 +60,49 @@ func TestOnlyOneOfTwoFullVotersIsAQuorumWithAWitness(t *testing.T) {
 	for n, want := range map[int]bool{2: false, 3: true, 4: false} {
 		require.Equal(t, want, isQuorumWithWitness(catalog.Placement{Replicas: replicas[:n]}, 2), "%d voters", n)
 	}
+}
+
+// A lost replica counts toward the quorum until it is removed.
+func TestLostVoterCountsTowardTheQuorumOfARemoval(t *testing.T) {
+	full, witness := catalog.Replica{Birth: catalog.BirthInitial}, catalog.Replica{Birth: catalog.BirthWitness}
+	promoted := catalog.Replica{Birth: catalog.BirthNonVoting, Member: true}
+	for name, c := range map[string]struct {
+		fourth catalog.Replica
+		state  catalog.ReplicaState
+		want   bool
+	}{
+		"a lost full voter":         {full, catalog.ReplicaLost, false},
+		"a lost promoted replica":   {promoted, catalog.ReplicaLost, false},
+		"a lost witness":            {witness, catalog.ReplicaLost, false},
+		"a lost non-voting replica": {catalog.Replica{Birth: catalog.BirthNonVoting}, catalog.ReplicaLost, true},
+		"a retired full voter":      {full, catalog.ReplicaRetired, true},
+		"a removed witness":         {witness, catalog.ReplicaRemoved, true},
+	} {
+		p := catalog.Placement{Replicas: []catalog.Replica{full, full, witness, c.fourth}}
+		for i := range p.Replicas {
+			p.Replicas[i].ID = queue.ReplicaID(i + 1)
+		}
+		p.Replicas[3].State = c.state
+		require.Equal(t, c.want, isQuorumWithWitness(p, 2), name)
+	}
+}
+
+// While a replica moves, the shard has four voters. With one of them lost, every commit needs the replica that leaves.
+func TestMoveEndsAfterAnotherHostIsLost(t *testing.T) { fleettest.Run(t, testMoveEndsAfterAnotherHostIsLost) }
+
+func testMoveEndsAfterAnotherHostIsLost(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	f.startAll()
+	f.settled(catalog.ShardID)
+	shard := f.create(1, "q", 2, 1).Shards[0]
+	f.settled(shard)
+	f.join(4, catalog.HostFull)
+	f.stop(1)
+	p := f.publish(shard, f.hosts[2], f.hosts[4])
+	eventually(t, "the shard takes writes without host 1", func() bool { return p.acked.Load() > 0 })
+	f.settled(catalog.ShardID)
+	f.change(&catalog.StartMove{Shard: shard, From: queue.ReplicaID(f.replicaOn(shard, 2)), ToHost: 4})
+	f.change(&catalog.RemoveHost{HostID: 1, Lost: true})
+	f.becomes(shard, 2, 3, 4)
+	f.complete(shard, p, 2, 4)
 }
