@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"slices"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
@@ -34,21 +35,25 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 		_, leader, _, _ := n.raft.Leader(shard)
 		placement, placed := now.Placement(shard)
 		p := api.SavedPartition{Shard: shard, Unborn: fresh && placed && placement.Unborn() && n.raft.Cold().On()}
-		var last []string
+		var last, cutOff []string
 		for _, r := range n.member.FullReplicas(shard) {
 			h, ok := v.Host(r.Host)
 			at := cmp.Or(address.Told(h.ClientAddr), api.RelayAddr(ctx, r.Host))
 			switch {
 			case ok && n.member.Withholds(r.Host, shard) && n.Alive(r.Host):
 				p.WithheldAPIs = append(p.WithheldAPIs, at)
-			case !ok || !n.Serves(r.Host, shard) && !(p.Unborn && n.Alive(r.Host)):
+			case !ok:
+			case !n.Serves(r.Host, shard) && !(p.Unborn && n.Alive(r.Host)):
+				if n.member.BehindPeerCut(r.Host) && !n.member.Withholds(r.Host, shard) {
+					cutOff = append(cutOff, at) // The client has a connection of its own.
+				}
 			case r.Host == leader:
 				last = append(last, at)
 			default:
 				p.APIs = append(p.APIs, at)
 			}
 		}
-		p.APIs = append(p.APIs, last...)
+		p.APIs = slices.Concat(p.APIs, last, cutOff)
 		out.Partitions = append(out.Partitions, p)
 	}
 	return out, nil

@@ -13,6 +13,13 @@ func (m *Member) Linked(a, b uint64, port host.Port) bool {
 	return m.Works(a) && m.Works(b) && m.raft.Linked(a, b, port)
 }
 
+// BehindPeerCut says whether another host works, but a cut peer link keeps this host from knowing which replicas it
+// runs.
+func (m *Member) BehindPeerCut(id uint64) bool {
+	state := m.raft.HostState(id)
+	return state != host.Gone && state != host.Stalled && !m.raft.Linked(m.id, id, host.PeerPort)
+}
+
 // hasQuorum says whether Raft links a leader's host with a majority of its shard's voters. A leader that sleeps, and
 // a follower that cannot win an election, do not notice that it does not.
 func (m *Member) hasQuorum(shard, leaderHost uint64) bool {
