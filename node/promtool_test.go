@@ -150,8 +150,7 @@ func TestRulesOnARealFleet(t *testing.T) {
 	r.recordFullQueue()
 	for _, queries := range panelQueries(t) {
 		for _, query := range queries {
-			// The fleet has no TLS, and a development fleet reports no backups.
-			if !strings.Contains(query, "tierq_certificate") && !strings.Contains(query, "tierq_backup") {
+			if !strings.Contains(query, "tierq_certificate") { // The fleet has no TLS.
 				// A rate needs two scrapes in its range.
 				r.expect("absent("+strings.ReplaceAll(query, "[1m]", "[5m]")+")", 0)
 			}
@@ -161,13 +160,6 @@ func TestRulesOnARealFleet(t *testing.T) {
 	t.Run("restart of a follower", func(t *testing.T) { testRestartRaisesNothing(t, quiet) })
 	t.Run("rounds without a finding", func(t *testing.T) { testQuietRoundsRaiseNothing(t, quiet) })
 	t.Run("faults", func(t *testing.T) { testFaultsRaiseAlerts(t, quiet) })
-	t.Run("the panel shows the age of the last backup", func(t *testing.T) {
-		r := &recording{scrapes: []map[string]string{maps.Clone(quiet)}}
-		r.scrapes[0][`tierq_backup_age_seconds{instance="a"}`] = "600"
-		r.scrapes[0][`tierq_backup_age_seconds{instance="lagging"}`] = "90000"
-		r.expect(panelQueries(t)["Age of the last good backup"][0], 600)
-		r.evaluate(t)
-	})
 	t.Run("one copy is no fault of a single server", func(t *testing.T) {
 		r := &recording{scrapes: []map[string]string{maps.Clone(quiet)}}
 		require.Positive(t, setSeries(r.scrapes[0], `tierq_(data_copies|full_voters)`, 1))
