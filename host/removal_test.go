@@ -88,7 +88,9 @@ func TestLostVoterCountsTowardTheQuorumOfARemoval(t *testing.T) {
 }
 
 // While a replica moves, the shard has four voters. With one of them lost, every commit needs the replica that leaves.
-func TestMoveEndsAfterAnotherHostIsLost(t *testing.T) { fleettest.Run(t, testMoveEndsAfterAnotherHostIsLost) }
+func TestMoveEndsAfterAnotherHostIsLost(t *testing.T) {
+	fleettest.Run(t, testMoveEndsAfterAnotherHostIsLost)
+}
 
 func testMoveEndsAfterAnotherHostIsLost(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
