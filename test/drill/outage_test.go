@@ -239,6 +239,12 @@ func (o *outage) point(name string, down bool) {
 		told.Go(func() {
 			for number, row := range story.rows {
 				o.letCool(s, number, row)
+				if strings.Contains(row.line, "$GOOD") {
+					if err := o.pickGood(s.vars); err != nil {
+						o.t.Errorf("after %s, before %s: %v", name, row.line, err)
+						return
+					}
+				}
 				began := time.Now()
 				refused, err := s.cell(row)
 				o.count.add(fmt.Sprintf("%s, after %s: %s", o.t.Name(), name, row.line), refused, time.Since(began))
@@ -283,18 +289,43 @@ func (o *outage) noticed(healthy *rig.Host, down bool) error {
 	return nil
 }
 
-func (o *outage) varsOf(story *outageStory) map[string]string {
+// pickGood sets $GOOD and $SHARD. It keeps $GOOD while that host's replica stays: a change of layout goes on beside the
+// stories, and may take the replica away.
+func (o *outage) pickGood(vars map[string]string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), rig.ReadyWithin)
 	defer cancel()
+	fleet, err := o.client.ListHosts(ctx)
+	if err != nil {
+		return err
+	}
+	q, err := o.client.LocateQueue(ctx, vars["Q"])
+	if err != nil {
+		return err
+	}
+	p := q.Partitions[0]
+	var good []string
+	for _, r := range p.Replicas {
+		leaves := slices.ContainsFunc(fleet.Moves, func(m *tierqv1.ReplicaMove) bool {
+			return m.Why == "layout" && m.Shard == p.Shard && m.FromHost == r.Host
+		})
+		if r.Role == "full" && r.Host != o.bad.ID && !leaves {
+			good = append(good, fmt.Sprint(r.Host))
+		}
+	}
+	if len(good) == 0 {
+		return fmt.Errorf("no full replica stays on a healthy host: %v", q)
+	}
+	if !slices.Contains(good, vars["GOOD"]) {
+		vars["GOOD"] = good[0]
+	}
+	vars["SHARD"] = fmt.Sprint(p.Shard)
+	return nil
+}
+
+func (o *outage) varsOf(story *outageStory) map[string]string {
 	vars := maps.Clone(o.vars)
 	vars["Q"], vars["N"], vars["BAD"] = "old-"+story.name, strconv.Itoa(o.points), fmt.Sprint(o.bad.ID)
-	q, err := o.client.LocateQueue(ctx, vars["Q"])
-	require.NoError(o.t, err)
-	good := slices.IndexFunc(q.Partitions[0].Replicas, func(r *tierqv1.Replica) bool {
-		return r.Role == "full" && r.Host != o.bad.ID
-	})
-	require.GreaterOrEqual(o.t, good, 0, "%v", q)
-	vars["GOOD"], vars["SHARD"] = fmt.Sprint(q.Partitions[0].Replicas[good].Host), fmt.Sprint(q.Partitions[0].Shard)
+	require.NoError(o.t, o.pickGood(vars))
 
 	dir := o.t.TempDir()
 	joiner := &rig.Host{Place: rig.Place{ID: uint64(100 + o.points), Dir: filepath.Join(dir, "data"), Admin: "off"}}
