@@ -162,8 +162,9 @@ type SnapshotPartition struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Shard  uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The API addresses of the hosts with a full replica. The hosts that do not lead the partition come first. A host
-	// without an address is named as ADDRESS/hosts/ID, and the host at ADDRESS relays SaveShard.
+	// The API addresses of the hosts with a full replica. Followers come first, then the leader, and then the hosts
+	// whose peer link to the answering host is cut. A host without an address is named as ADDRESS/hosts/ID, and the host
+	// at ADDRESS relays SaveShard.
 	Apis []string `protobuf:"bytes,3,rep,name=apis,proto3" json:"apis,omitempty"`
 	// API addresses of the hosts whose replica serves nothing, because of a quarantine or a dispute.
 	WithheldApis []string `protobuf:"bytes,4,rep,name=withheld_apis,json=withheldApis,proto3" json:"withheld_apis,omitempty"`
