@@ -1,0 +1,34 @@
+# The package runs on Node 20. `make test` also runs a .ts example, which needs Node 22.18 or later.
+EXAMPLES := ../../../docs/examples/typescript
+BIN := $(CURDIR)/node_modules/.bin
+INSTALLED := node_modules/.package-lock.json
+
+.PHONY: build link-examples check test dist
+
+build: $(INSTALLED)
+	rm -rf dist
+	$(BIN)/tsc
+	node embed-thread.js
+
+$(INSTALLED): package-lock.json
+	npm ci --include=dev --ignore-scripts --no-audit --no-fund
+
+link-examples: build
+	mkdir -p $(EXAMPLES)/node_modules
+	rm -rf $(EXAMPLES)/node_modules/tierq
+	ln -s $(CURDIR) $(EXAMPLES)/node_modules/tierq
+
+check: link-examples
+	$(BIN)/biome ci --error-on-warnings .
+	$(BIN)/tsc -p test
+	cd $(EXAMPLES) && $(BIN)/biome ci --error-on-warnings . && $(BIN)/tsc --typeRoots $(CURDIR)/node_modules/@types
+
+test: link-examples
+	$(if $(TIERQ_BIN),,$(error set TIERQ_BIN to the path of the tierq program))
+	node --test --test-timeout=300000 --test-concurrency=2 test/*.test.js $(EXAMPLES)/*.test.ts
+
+dist: build
+	$(if $(OUT),,$(error set OUT to the directory for the tarball))
+	mkdir -p "$(OUT)"
+	cp ../../../LICENSE .
+	npm pack --silent --pack-destination "$(OUT)"

@@ -1,0 +1,69 @@
+import { Reject } from "./outcomes.js";
+import { KIND_HEADER, type Message } from "./wire.js";
+
+export interface Job<Payload = unknown> {
+  /** QUEUE/PARTITION/ADDRESS, which is the same in each attempt. */
+  readonly id: string;
+  readonly kind: string;
+  /** The body, parsed as JSON. Nothing checks its type at run time. */
+  readonly payload: Payload;
+  /** The JSON text, for example to read integers above 2^53 exactly. */
+  readonly body: string;
+  /** Counts from 1. */
+  readonly attempt: number;
+  /** Why the previous attempt failed, or "". */
+  readonly lastFailure: string;
+  /** The key as UTF-8, or "". */
+  readonly key: string;
+  /** The first value of each header, as UTF-8. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly priority: number;
+  readonly publishedAt: Date;
+  /** Aborts at the time limit, when the lease is lost, and when a stopping worker's drain time has passed. */
+  readonly signal: AbortSignal;
+}
+
+/** Finishes its job by returning, and fails the job by throwing. A handler may be async. */
+export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
+
+/** A handler for each kind that a worker runs. */
+export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Jobs[Kind]> };
+
+/** Makes a job with which a test can call a handler. The payload passes through JSON, as a real payload does. */
+export function testJob<Payload>(payload: Payload, fields: Partial<Omit<Job, "payload">> = {}): Job<Payload> {
+  const job = decodeJob("test", { address: "1", receipt: "" }, new AbortController().signal);
+  const body = JSON.stringify(payload);
+  return { ...job, kind: "test", publishedAt: new Date(), body, payload: JSON.parse(body), ...fields };
+}
+
+/** Decodes all but the payload, and cannot fail. */
+export function decodeJob(queue: string, message: Message, signal: AbortSignal): Job<undefined> {
+  const headers: Record<string, string> = Object.create(null);
+  for (const { name, value } of message.headers ?? []) headers[name] ??= text(value);
+  return {
+    id: `${queue}/${message.partition ?? 0}/${message.address}`,
+    kind: headers[KIND_HEADER] ?? "",
+    payload: undefined,
+    body: text(message.body),
+    attempt: message.attempt ?? 1,
+    lastFailure: message.lastFailure ?? "",
+    key: text(message.key),
+    headers,
+    priority: message.priority ?? 0,
+    publishedAt: new Date(Number(message.publishedUnixMs ?? 0)),
+    signal,
+  };
+}
+
+export function withPayload(job: Job): Job {
+  try {
+    return { ...job, payload: JSON.parse(job.body) };
+  } catch {
+    // The parser's error quotes the payload, which must stay out of logs.
+    throw new Reject("the payload does not decode: the body is not JSON");
+  }
+}
+
+function text(base64: string | undefined): string {
+  return base64 ? Buffer.from(base64, "base64").toString() : "";
+}

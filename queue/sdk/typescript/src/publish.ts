@@ -1,0 +1,146 @@
+import { amend, cancelled, expected, isTransient, refusal, TierQError, unavailable } from "./errors.js";
+import type { Encoded } from "./message.js";
+import { Retries } from "./retries.js";
+import { Semaphore } from "./semaphore.js";
+import type { Transport } from "./transport.js";
+import type { PublishRequest, PublishResponse, PublishResult } from "./wire.js";
+
+export interface RequestOptions {
+  /** How long to keep trying. Defaults to 30 s. Each request of a large batch gets this time. */
+  timeoutMs?: number;
+  /** Ends the call with the code CANCELLED. The error's effect says whether the call may have taken effect. */
+  signal?: AbortSignal;
+}
+
+/** A message that a quorum has on disk. */
+export interface Published {
+  /** QUEUE/PARTITION/ADDRESS, which a handler gets as job.id. */
+  id: string;
+  partition: number;
+  /** A 64-bit number, in decimal. */
+  address: string;
+  /** True if the queue already had a message with the dedup id that you gave. */
+  duplicate: boolean;
+}
+
+/** Some messages of a batch have failed. The code is that of the first failure. */
+export class BatchError extends TierQError {
+  override name = "BatchError";
+  /** One result for each message, in the order of the batch. */
+  declare readonly results: readonly (Published | TierQError)[];
+
+  constructor(results: readonly (Published | TierQError)[], first: TierQError) {
+    const errors = results.filter((result) => result instanceof TierQError);
+    const storedNone = errors.length === results.length && errors.every((error) => error.effect === "none");
+    const count = `${errors.length} of ${results.length} messages have failed`;
+    const text = `${count}, the first at index ${results.indexOf(first)}: ${first.text}`;
+    super({ ...first, text, effect: storedNone ? "none" : "maybe", cause: first.cause });
+    Object.defineProperty(this, "results", { value: results }); // Not enumerable, so that a logged error stays short.
+  }
+}
+
+const MAX_BATCH_BYTES = 1_000_000;
+const MAX_BATCH_MESSAGES = 1000;
+/** Keeps a Promise.all over many publishes from using up the process's file descriptors. */
+const MAX_REQUESTS = 64;
+const TRY_LIMIT_MS = 5000;
+/** A large request gets the time to upload at this rate. */
+const SLOW_BYTES_PER_MS = 250;
+
+interface Item {
+  message: Encoded;
+  /** An earlier try may have stored the message, whatever later tries say. */
+  inDoubt: boolean;
+  result?: Published | TierQError;
+}
+
+export class Publisher {
+  readonly #transport: Transport;
+  readonly #requests = new Semaphore(MAX_REQUESTS);
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** Returns a result for each message. Requests go one at a time, and none follows a request that was given up. */
+  async publish(
+    queue: string,
+    messages: Encoded[],
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<(Published | TierQError)[]> {
+    const items = messages.map((message): Item => ({ message, inDoubt: false }));
+    try {
+      for (const batch of split(items))
+        await this.#store(queue, batch, new Retries(this.#transport, timeoutMs, signal));
+    } catch (error) {
+      for (const item of items) item.result ??= failed(item, expected(error));
+    }
+    return items.flatMap((item) => item.result ?? []);
+  }
+
+  async #store(queue: string, batch: Item[], retries: Retries): Promise<void> {
+    let error: TierQError | undefined;
+    for (let open = batch; open.length > 0; open = open.filter((item) => !item.result)) {
+      if (error) await retries.after(error);
+      if (!(await this.#requests.acquire(retries.leftMs, retries.signal))) {
+        if (retries.signal?.aborted) throw cancelled(retries.signal, "none");
+        throw (
+          error ?? unavailable("the time has run out behind other publishes: check the hosts, or use batches", "none")
+        );
+      }
+      error = await this.#try(queue, open, retries).finally(() => this.#requests.release());
+    }
+  }
+
+  /** Sets the results that are final, and returns the reason why other items have no result. */
+  async #try(queue: string, items: Item[], { leftMs, signal }: Retries): Promise<TierQError | undefined> {
+    const request: PublishRequest = { queue, messages: items.map((item) => item.message.wire) };
+    const bytes = items.reduce((sum, item) => sum + item.message.bytes, 0);
+    const limitMs = Math.min(TRY_LIMIT_MS + bytes / SLOW_BYTES_PER_MS, leftMs);
+    const options = { addr: this.#transport.hosts.current, limitMs, signal, results: items.length };
+    try {
+      const { results } = await this.#transport.send<PublishResponse>("QueueService/Publish", request, options);
+      const error = items.map((item, i) => record(queue, item, results[i] as PublishResult)).find(Boolean);
+      if (error) this.#transport.hosts.failed(options.addr, "refused");
+      return error;
+    } catch (thrown) {
+      const error = expected(thrown);
+      for (const item of items) item.inDoubt ||= error.effect !== "none";
+      return error;
+    }
+  }
+}
+
+/** Takes the host's result for an item, and returns the error if the item should be repeated. */
+function record(queue: string, item: Item, result: PublishResult): TierQError | undefined {
+  if (!result.code) {
+    const { partition = 0, address = "0" } = result;
+    const duplicate = Boolean(result.duplicate) && !item.message.randomId;
+    item.result = { id: `${queue}/${partition}/${address}`, partition, address, duplicate };
+    return undefined;
+  }
+  const error = refusal(result);
+  item.inDoubt ||= error.effect !== "none";
+  if (isTransient(error)) return error;
+  item.result = failed(item, error);
+  return undefined;
+}
+
+function failed(item: Item, error: TierQError): TierQError {
+  return amend(error, { effect: item.inDoubt ? "maybe" : "none", dedupId: item.message.dedupId });
+}
+
+function* split(items: Item[]): Generator<Item[]> {
+  let batch: Item[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    if (batch.length === MAX_BATCH_MESSAGES || (batch.length > 0 && bytes + item.message.bytes > MAX_BATCH_BYTES)) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    batch.push(item);
+    bytes += item.message.bytes;
+  }
+  if (batch.length > 0) yield batch;
+}

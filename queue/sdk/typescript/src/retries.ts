@@ -1,0 +1,77 @@
+import { amend, cancelled, expected, isTransient, type TierQError } from "./errors.js";
+import { backoffMs, now, pause } from "./time.js";
+import type { Transport } from "./transport.js";
+
+/** A host may not have heard of a new token yet, so one refusal proves nothing. */
+const TOKEN_TRIES_PER_HOST = 5;
+/** A shorter try would only replace a useful error by a timeout with an unknown outcome. */
+const MIN_TRY_MS = 250;
+const MAX_PAUSE_MS = 5000;
+
+/** Decides whether and when one call is tried again. */
+export class Retries {
+  readonly signal: AbortSignal | undefined;
+  readonly #transport: Transport;
+  readonly #deadline: number;
+  #failures = 0;
+  #tokenFailures = 0;
+  #tlsFailures = 0;
+
+  constructor(transport: Transport, timeoutMs: number, signal?: AbortSignal) {
+    this.signal = signal;
+    this.#transport = transport;
+    this.#deadline = now() + timeoutMs;
+  }
+
+  get leftMs(): number {
+    return Math.max(this.#deadline - now(), 1);
+  }
+
+  /** Waits until the next try is due. Throws the error if there is to be no further try. */
+  async after(error: TierQError): Promise<void> {
+    if (!this.#mayPass(error)) throw error;
+    const pauseMs = Math.max(backoffMs(++this.#failures), Math.min(error.retryAfterMs ?? 0, MAX_PAUSE_MS));
+    if (pauseMs + MIN_TRY_MS > this.leftMs) throw error;
+    await pause(pauseMs, this.signal);
+    if (this.signal?.aborted) throw cancelled(this.signal, error.effect);
+  }
+
+  /** Wrong settings fail quickly. Settings that have worked before are expected to be renewed. */
+  #mayPass(error: TierQError): boolean {
+    const { tokens, hosts } = this.#transport;
+    if (error.code === "TLS_FAILED") return tokens.accepted || ++this.#tlsFailures < hosts.count;
+    if (error.status !== 401) return isTransient(error);
+    if (error.code === "TOKEN_EXPIRED") return tokens.renewable;
+    if (tokens.renewable && tokens.accepted) return true;
+    return (tokens.renewable || isTransient(error)) && ++this.#tokenFailures < TOKEN_TRIES_PER_HOST * hosts.count;
+  }
+}
+
+export interface CallLimits {
+  timeoutMs: number;
+  signal?: AbortSignal;
+  idempotent: boolean;
+}
+
+/** Makes a call with retries. Only an idempotent call is repeated after an unknown outcome. */
+export async function call<T>(transport: Transport, method: string, request: object, limits: CallLimits): Promise<T> {
+  const { timeoutMs, signal, idempotent } = limits;
+  const retries = new Retries(transport, timeoutMs, signal);
+  let inDoubt = false;
+  try {
+    for (;;) {
+      const limitMs = Math.min(retries.leftMs, idempotent ? timeoutMs / 3 : Infinity);
+      try {
+        return await transport.send<T>(method, request, { limitMs, signal, newConnection: !idempotent });
+      } catch (thrown) {
+        const error = expected(thrown);
+        inDoubt ||= error.effect === "maybe";
+        // After "ask-again", the caller must change the request.
+        if (error.class === "ask-again" || (error.effect !== "none" && !idempotent)) throw error;
+        await retries.after(error);
+      }
+    }
+  } catch (error) {
+    throw inDoubt ? amend(expected(error), { effect: "maybe" }) : error;
+  }
+}

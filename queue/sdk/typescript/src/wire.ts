@@ -1,0 +1,140 @@
+// The parts of tierq.v1 that this package uses, in protobuf's JSON form: bytes are base64, a host sends 64-bit numbers
+// as strings, and zero values are absent. A test compares each interface with the message of the same name.
+
+export interface ErrorDetail {
+  name?: string;
+  text?: string;
+  effect?: string;
+  class?: string;
+  retryAfterMs?: number;
+}
+
+export interface Header {
+  name: string;
+  value?: string;
+}
+
+export interface OutMessage {
+  body: string;
+  headers: Header[];
+  key?: string;
+  dedupId: string;
+  delayMs?: number;
+  dueUnixMs?: number;
+  ttlMs?: number;
+  priority?: number;
+}
+
+export interface PublishRequest {
+  queue: string;
+  messages: OutMessage[];
+}
+
+export interface PublishResult {
+  code?: number;
+  name?: string;
+  text?: string;
+  effect?: string;
+  class?: string;
+  address?: string;
+  partition?: number;
+  duplicate?: boolean;
+}
+
+export interface PublishResponse {
+  results: PublishResult[];
+}
+
+export interface LocateQueueRequest {
+  name: string;
+}
+
+export interface LocateQueueResponse {
+  ordering?: string;
+}
+
+export interface ReceiveRequest {
+  queue: string;
+  group: string;
+  consumer: string;
+  maxMessages: number;
+  waitMs: number;
+  leaseMs?: number;
+  forward: boolean;
+  onePerKey: boolean;
+}
+
+export interface Message {
+  address: string;
+  partition?: number;
+  receipt: string;
+  body?: string;
+  headers?: Header[];
+  key?: string;
+  attempt?: number;
+  round?: number;
+  priority?: number;
+  publishedUnixMs?: string;
+  leaseMs?: string;
+  lastFailure?: string;
+}
+
+export interface ReceiveResponse {
+  messages?: Message[];
+  warning?: string;
+}
+
+export interface AckRequest {
+  queue: string;
+  group: string;
+  receipts: string[];
+  forward: boolean;
+  acrossHomes: boolean;
+}
+
+export interface NackRequest extends AckRequest {
+  reason: string;
+  delayMs?: number;
+}
+
+export interface ReleaseRequest extends AckRequest {
+  delayMs?: number;
+  hold?: string;
+  leaving?: string;
+}
+
+export interface RejectRequest extends AckRequest {
+  reason: string;
+}
+
+export interface ExtendRequest extends AckRequest {
+  leaseMs: number;
+}
+
+export interface SettleResult {
+  code?: number;
+  name?: string;
+  text?: string;
+  effect?: string;
+  class?: string;
+  warning?: string;
+  leaseMs?: string;
+}
+
+export interface SettleResponse {
+  results: SettleResult[];
+}
+
+type Call<Method, Request> = { method: Method } & Omit<Request, keyof AckRequest>;
+
+/** A call about receipts, without the fields that all these calls share. */
+export type Settle =
+  | Call<"Ack", AckRequest>
+  | Call<"Nack", NackRequest>
+  | Call<"Release", ReleaseRequest>
+  | Call<"Reject", RejectRequest>
+  | Call<"Extend", ExtendRequest>;
+
+/** The limit on the messages of a receive, and on the receipts of a settle. */
+export const MAX_RECEIPTS = 1000;
+export const KIND_HEADER = "kind";

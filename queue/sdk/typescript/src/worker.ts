@@ -1,0 +1,153 @@
+import { Worker as Thread } from "node:worker_threads";
+import { describe, TierQError } from "./errors.js";
+import { type FromThread, Slots, type ThreadData, type ToThread } from "./link.js";
+import { call } from "./retries.js";
+import { Runner } from "./runner.js";
+import type { Settings } from "./settings.js";
+import { threadSource } from "./thread-source.js";
+import { onAbort } from "./time.js";
+import { parseToken, type TokenSource } from "./token.js";
+import type { Transport } from "./transport.js";
+import type { LocateQueueRequest, LocateQueueResponse } from "./wire.js";
+import type { WorkConfig } from "./work-options.js";
+
+const LOCATE_LIMITS = { timeoutMs: 3000, idempotent: true };
+
+/**
+ * One call of TierQ.work. Handlers run on the caller's event loop, and the lease thread receives, extends and settles.
+ * If the thread only extended, a blocked event loop would lose the jobs of a receive that is answered meanwhile.
+ */
+export class Worker {
+  readonly #config: WorkConfig;
+  readonly #transport: Transport;
+  readonly #tokenSource: TokenSource | undefined;
+  readonly #thread: Thread;
+  readonly #runner: Runner;
+  #drained: Promise<void> | undefined;
+  #failure: TierQError | undefined;
+  #keyOrder: boolean | undefined;
+
+  constructor(config: WorkConfig, settings: Settings, transport: Transport, tokenSource?: TokenSource) {
+    const { subscription } = config;
+    const slots = Slots.allocate(subscription.concurrency);
+    const hosts = transport.hosts.memory;
+    this.#config = config;
+    this.#transport = transport;
+    this.#tokenSource = tokenSource;
+    this.#thread = startThread({ settings, subscription, slots, hosts, hasTokenFunction: tokenSource !== undefined });
+    this.#runner = new Runner(config, new Slots(slots), {
+      done: (slot, settle) => this.#post({ type: "done", slot, settle }),
+      fail: (error) => this.#stop(error),
+      hasKeyOrder: () => this.#hasKeyOrder(),
+    });
+  }
+
+  async run(): Promise<void> {
+    const stop = () => this.#stop();
+    const forget = this.#config.signal ? onAbort(this.#config.signal, stop) : onStopSignal(stop);
+    try {
+      await new Promise<void>((resolve, reject) => {
+        this.#thread.on("message", (event: FromThread) => (event.type === "stopped" ? resolve() : this.#handle(event)));
+        this.#thread.on("error", reject).on("messageerror", reject);
+        this.#thread.on("exit", (status) => reject(new Error(`it has exited with status ${status}`)));
+      });
+    } catch (error) {
+      const failure = threadFailed(error);
+      this.#stop(failure);
+      this.#runner.cancelAll(failure);
+    }
+    await this.#drained;
+    await this.#thread.terminate();
+    forget();
+    if (this.#failure) throw this.#failure;
+  }
+
+  #handle(event: FromThread): void {
+    switch (event.type) {
+      case "jobs":
+        for (const delivery of event.deliveries) this.#runner.add(delivery);
+        break;
+      case "lost":
+        this.#runner.loseLease(event.slot);
+        break;
+      case "warning":
+        this.#config.log("warn", event.message, event.fields);
+        break;
+      case "needToken":
+        void this.#sendToken();
+        break;
+      case "failed":
+        this.#stop(new TierQError(event.error));
+    }
+  }
+
+  #stop(failure?: TierQError): void {
+    if (failure && !this.#failure) {
+      this.#failure = failure;
+      this.#config.log("error", "the worker stops", { error: failure.message });
+    }
+    this.#post({ type: "stop" });
+    this.#drained ??= this.#runner.drain();
+  }
+
+  async #sendToken(): Promise<void> {
+    try {
+      this.#post({ type: "token", token: parseToken("token", (await this.#tokenSource?.()) ?? "") });
+    } catch (error) {
+      this.#post({ type: "tokenFailed", reason: describe(error) });
+    }
+  }
+
+  /** Asks the fleet once. Without an answer the result is true, which is the safe side. */
+  async #hasKeyOrder(): Promise<boolean> {
+    const request: LocateQueueRequest = { name: this.#config.subscription.queue };
+    const locate = () => call<LocateQueueResponse>(this.#transport, "QueueService/LocateQueue", request, LOCATE_LIMITS);
+    try {
+      this.#keyOrder ??= (await locate()).ordering === "ORDERING_KEY";
+      return this.#keyOrder;
+    } catch {
+      return true;
+    }
+  }
+
+  #post(message: ToThread): void {
+    this.#thread.postMessage(message);
+  }
+}
+
+function startThread(workerData: ThreadData): Thread {
+  // The application's loaders, preloaded modules and --input-type must not apply to the thread.
+  const env = { ...process.env, NODE_OPTIONS: "" };
+  try {
+    return new Thread(threadSource, { eval: true, execArgv: [], env, workerData, name: "tierq leases" });
+  } catch (error) {
+    throw threadFailed(error);
+  }
+}
+
+function threadFailed(cause: unknown): TierQError {
+  const text = `the worker thread that keeps the leases has failed: ${describe(cause)}`;
+  return new TierQError({ code: "THREAD_FAILED", class: "fatal", text, cause });
+}
+
+const stoppers = new Set<() => void>();
+
+/** Calls stop at the first SIGINT or SIGTERM, and returns the removal. A second signal ends the process as usual. */
+function onStopSignal(stop: () => void): () => void {
+  if (stoppers.size === 0) process.on("SIGINT", stopAll).on("SIGTERM", stopAll);
+  stoppers.add(stop);
+  return () => removeStopper(stop);
+}
+
+function removeStopper(stop: () => void): void {
+  stoppers.delete(stop);
+  if (stoppers.size === 0) process.off("SIGINT", stopAll).off("SIGTERM", stopAll);
+}
+
+function stopAll(): void {
+  for (const stop of stoppers) {
+    stop();
+    // Libraries such as signal-exit end the process if they find no other listener while they handle the signal.
+    setImmediate(removeStopper, stop);
+  }
+}

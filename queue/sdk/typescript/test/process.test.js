@@ -1,0 +1,142 @@
+// Tests that need a process of their own: a blocked event loop, signals, exits, and ways to load the package.
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { after, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { build } from "esbuild";
+import { TierQ } from "tierq";
+import { start, startProxy, startSingle, tempDir, tempFile } from "./hosts.js";
+import { createQueue, startWorker, until } from "./support.js";
+
+const host = await startSingle();
+const tq = new TierQ({ addrs: host.addr });
+after(() => host.kill());
+
+const LEASE_MS = 5000;
+const packageDir = fileURLToPath(new URL("..", import.meta.url));
+const PRELUDE = `
+  import { writeSync } from "node:fs";
+  import { TierQ } from "tierq";
+  const tq = new TierQ(), queue = process.env.QUEUE;
+  const say = (text) => writeSync(1, text + "\\n");
+  const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);`;
+const ONE_JOB = `tq.work(queue, { group: "g" }, { k: () => process.kill(process.pid, "SIGTERM") });`;
+
+function node(t, q, args, { env, cwd = packageDir } = {}) {
+  const child = start(process.execPath, args, { cwd, env: { TIERQ_ADDR: host.addr, QUEUE: q.name, ...env } });
+  t.after(() => child.kill());
+  child.says = (text) => until(`the process prints ${text}`, () => child.stdout.includes(text));
+  return child;
+}
+
+const script = (t, q, code, options) => node(t, q, ["--input-type=module", "-e", PRELUDE + code], options);
+
+describe("a process", { concurrency: 4 }, () => {
+  test("runs each job once although a handler blocks for 1.5 leases", async (t) => {
+    const q = await createQueue(tq, { config: { leaseMs: LEASE_MS } });
+    for (const kind of ["finished", "running", "blocking", "waiting"]) await q.add(kind);
+    const child = script(
+      t,
+      q,
+      `
+      const note = async (job) => say(job.kind);
+      await tq.work(queue, { group: "g", concurrency: 8 }, {
+        finished: note, waiting: note, arriving: note,
+        running: (job) => new Promise((resolve) => setTimeout(resolve, 500, note(job))),
+        blocking(job) { note(job); block(${1.5 * LEASE_MS}); },
+      });`,
+    );
+    await child.says("blocking");
+    await q.add("arriving");
+    await q.reach("unfinished", 0);
+    assert.equal(await child.kill("SIGTERM"), 0);
+    assert.deepEqual(child.stdout.trim().split("\n").sort(), [
+      "arriving",
+      "blocking",
+      "finished",
+      "running",
+      "waiting",
+    ]);
+    assert.deepEqual([await q.count("acked"), await q.count("dead")], [5, 0]);
+  });
+
+  test("that blocks for ever loses only the blocking job's attempt", async (t) => {
+    const q = await createQueue(tq, { config: { leaseMs: LEASE_MS } });
+    for (const kind of ["quick", "blocking", "quick"]) await q.add(kind);
+    const handlers = `{ quick() {}, blocking() { say("blocking"); block(); } }`;
+    await script(t, q, `tq.work(queue, { group: "g", concurrency: 3, timeoutMs: 100 }, ${handlers})`).says("blocking");
+    const quick = t.mock.fn();
+    startWorker(t, tq, q, {}, { quick });
+    assert.deepEqual(await q.deadReasons(1), ["lease ran out"]);
+    await q.reach("acked", 2);
+    assert.equal(quick.mock.callCount(), 1);
+  });
+
+  test("has nothing that keeps it alive after a publish, and ignores proxy variables", async (t) => {
+    const q = await createQueue(tq);
+    const proxy = await startProxy("", () => null);
+    const env = { NODE_USE_ENV_PROXY: "1", HTTP_PROXY: `http://${proxy.addr}` };
+    const report = `setImmediate(() => say(process.getActiveResourcesInfo()))`;
+    const child = script(t, q, `await tq.enqueue(queue, "k", 1); ${report}`, { env });
+    assert.equal(await child.ended, 0, child.stderr);
+    assert.doesNotMatch(child.stdout, /TCP|Timeout/);
+    assert.equal(await q.count("unfinished"), 1);
+  });
+
+  test("ends at a second signal", async (t) => {
+    const q = await createQueue(tq);
+    await q.add("k");
+    const child = script(
+      t,
+      q,
+      `
+      process.once("SIGINT", () => setImmediate(setImmediate, say, "stopping"));
+      tq.work(queue, { group: "g" }, { k: () => new Promise(() => say("running")) });`,
+    );
+    await child.says("running");
+    child.kill("SIGINT");
+    await child.says("stopping");
+    assert.equal(await child.kill("SIGTERM"), "SIGTERM");
+  });
+
+  test("cancels its jobs and fails if the lease thread dies", async (t) => {
+    const q = await createQueue(tq);
+    await q.add("k");
+    const child = script(
+      t,
+      q,
+      `
+      const thread = new Promise((resolve) => process.once("worker", resolve));
+      await tq.work(queue, { group: "g" }, { async k({ signal }) {
+        signal.onabort = () => say(signal.reason.code);
+        await (await thread).terminate();
+        await new Promise(() => {});
+      } });`,
+    );
+    assert.equal(await child.ended, 1);
+    assert.equal(child.stdout, "THREAD_FAILED\n");
+    assert.match(child.stderr, /TierQError: THREAD_FAILED/);
+  });
+
+  test("keeps its preloaded modules out of the lease thread", async (t) => {
+    const q = await createQueue(tq);
+    await q.add("k");
+    const preload = () => tempFile(`require("node:assert")(require("node:worker_threads").isMainThread)`, "pre.cjs");
+    const env = { NODE_OPTIONS: `--input-type=module --require "${preload()}"` };
+    const child = node(t, q, ["--import", preload(), "-e", PRELUDE + ONE_JOB], { env });
+    assert.equal(await child.ended, 0, child.stderr);
+    assert.equal(await q.count("acked"), 1);
+  });
+
+  for (const [format, file] of Object.entries({ esm: "app.mjs", cjs: "app.cjs" })) {
+    test(`works as one minified ${format} bundle`, async (t) => {
+      const [q, cwd] = [await createQueue(tq), tempDir()];
+      await q.add("k");
+      const stdin = { contents: PRELUDE + ONE_JOB, resolveDir: packageDir };
+      await build({ stdin, format, outfile: join(cwd, file), platform: "node", bundle: true, minify: true });
+      const child = node(t, q, [file], { cwd });
+      assert.equal(await child.ended, 0, child.stderr);
+      assert.equal(await q.count("acked"), 1);
+    });
+  }
+});
