@@ -34,9 +34,9 @@ export function checkKind(field: string, kind: string): string {
   return checkText(field, kind, 128);
 }
 
-/** Checks only the length of a name. The hosts know the other rules. */
 export function checkName(field: string, name: string): string {
-  return checkText(field, name, 255);
+  if (typeof name === "string" && /^[\w-][\w.-]{0,79}$/.test(name)) return name;
+  throw invalid(`${field}: use 1 to 80 of A-Z a-z 0-9 . _ - and do not begin with a dot`);
 }
 
 export function checkSignal(signal: AbortSignal | undefined): AbortSignal | undefined {

@@ -1,5 +1,6 @@
 import { amend, cancelled, expected, isTransient, refusal, TierQError, unavailable } from "./errors.js";
 import type { Encoded } from "./message.js";
+import { locate, partitionOf } from "./partitions.js";
 import { Retries } from "./retries.js";
 import { Semaphore } from "./semaphore.js";
 import type { Transport } from "./transport.js";
@@ -54,6 +55,14 @@ interface Item {
   result?: Published | TierQError;
 }
 
+/** The settings that all requests of one publish share. */
+interface Target {
+  queue: string;
+  timeoutMs: number;
+  signal?: AbortSignal;
+  atomic: boolean;
+}
+
 export class Publisher {
   readonly #transport: Transport;
   readonly #requests = new Semaphore(MAX_REQUESTS);
@@ -71,15 +80,51 @@ export class Publisher {
   ): Promise<(Published | TierQError)[]> {
     const items = messages.map((message): Item => ({ message, inDoubt: false }));
     try {
-      for (const batch of split(items))
-        await this.#store(queue, batch, new Retries(this.#transport, timeoutMs, signal));
+      const partitions = await this.#orderedPartitions(queue, items, timeoutMs, signal);
+      const target = { queue, timeoutMs, signal, atomic: partitions !== undefined };
+      for (const sequence of partitions ?? [items]) {
+        for (const batch of split(sequence)) await this.#storeValid(target, batch);
+      }
     } catch (error) {
       for (const item of items) item.result ??= failed(item, expected(error));
     }
     return items.flatMap((item) => item.result ?? []);
   }
 
-  async #store(queue: string, batch: Item[], retries: Retries): Promise<void> {
+  /**
+   * A nearly full partition can refuse a message and store a smaller one behind it. If that could break key order,
+   * this returns the items of each partition, which must then go in atomic requests.
+   */
+  async #orderedPartitions(
+    queue: string,
+    items: Item[],
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Item[][] | undefined> {
+    const keys = items.flatMap((item) => item.message.wire.key || []);
+    if (new Set(keys).size === keys.length) return undefined;
+    const { keyOrder, partitions } = await locate(this.#transport, queue, timeoutMs, signal);
+    if (!keyOrder) return undefined;
+    const lists = Array.from({ length: partitions }, (): Item[] => []);
+    for (const item of items) {
+      const { key, dedupId } = item.message.wire;
+      lists[partitionOf(Buffer.from(key || dedupId, "base64"), partitions)]?.push(item);
+    }
+    return lists;
+  }
+
+  /** A host refuses the neighbours of an invalid message too, so this halves a request until that message is alone. */
+  async #storeValid(target: Target, batch: Item[]): Promise<void> {
+    await this.#store(target, batch);
+    const refused = batch.filter((item) => item.result instanceof TierQError);
+    if (refused.length < 2) return;
+    for (const item of refused) item.result = undefined;
+    await this.#storeValid(target, refused.splice(0, refused.length >> 1));
+    await this.#storeValid(target, refused);
+  }
+
+  async #store(target: Target, batch: Item[]): Promise<void> {
+    const retries = new Retries(this.#transport, target.timeoutMs, target.signal);
     let error: TierQError | undefined;
     for (let open = batch; open.length > 0; open = open.filter((item) => !item.result)) {
       if (error) await retries.after(error);
@@ -89,24 +134,29 @@ export class Publisher {
           error ?? unavailable("the time has run out behind other publishes: check the hosts, or use batches", "none")
         );
       }
-      error = await this.#try(queue, open, retries).finally(() => this.#requests.release());
+      error = await this.#try(target, open, retries).finally(() => this.#requests.release());
     }
   }
 
   /** Sets the results that are final, and returns the reason why other items have no result. */
-  async #try(queue: string, items: Item[], { leftMs, signal }: Retries): Promise<TierQError | undefined> {
-    const request: PublishRequest = { queue, messages: items.map((item) => item.message.wire) };
+  async #try({ queue, atomic }: Target, items: Item[], { leftMs, signal }: Retries): Promise<TierQError | undefined> {
+    const request: PublishRequest = { queue, atomic, messages: items.map((item) => item.message.wire) };
     const bytes = items.reduce((sum, item) => sum + item.message.bytes, 0);
     const limitMs = Math.min(TRY_LIMIT_MS + bytes / SLOW_BYTES_PER_MS, leftMs);
     const options = { addr: this.#transport.hosts.current, limitMs, signal, results: items.length };
     try {
       const { results } = await this.#transport.send<PublishResponse>("QueueService/Publish", request, options);
-      const error = items.map((item, i) => record(queue, item, results[i] as PublishResult)).find(Boolean);
+      const cause = results.find((result) => result.code && result.name !== "ATOMIC_REFUSED");
+      const answers = results.map((result) => (atomic && result.code && cause) || result);
+      const error = items.map((item, i) => record(queue, item, answers[i] as PublishResult)).find(Boolean);
       if (error) this.#transport.hosts.failed(options.addr, "refused");
       return error;
     } catch (thrown) {
       const error = expected(thrown);
-      for (const item of items) item.inDoubt ||= error.effect !== "none";
+      for (const item of items) {
+        item.inDoubt ||= error.effect !== "none";
+        if (error.class === "permanent" && error.status === 400) item.result = failed(item, error);
+      }
       return error;
     }
   }

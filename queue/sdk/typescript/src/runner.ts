@@ -29,6 +29,7 @@ export class Runner {
   readonly #slots: Slots;
   readonly #hooks: RunnerHooks;
   readonly #bySlot = new Map<number, Run>();
+  readonly #toStart: Run[] = [];
   /** Handlers that go on after their signal has aborted. The fleet may deliver their jobs and keys again. */
   readonly #cancelled = new Set<Run>();
   readonly #changed = new Condition();
@@ -46,8 +47,7 @@ export class Runner {
     const job = decodeJob(this.#config.subscription.queue, message, controller.signal);
     const run: Run = { slot, job, controller, state: "waiting" };
     this.#bySlot.set(slot, run);
-    // Each job starts in a task of its own, so a quick job is reported before the next handler can block.
-    setImmediate(() => this.#execute(run));
+    if (this.#toStart.push(run) === 1) setImmediate(() => this.#startNext());
   }
 
   loseLease(slot: number): void {
@@ -67,6 +67,13 @@ export class Runner {
 
   cancelAll(why: TierQError): void {
     for (const run of this.#bySlot.values()) this.#cancel(run, why);
+  }
+
+  /** Starts one job in each turn of the event loop, so results, I/O and signals pass between handlers that block. */
+  #startNext(): void {
+    const run = this.#toStart.shift() as Run;
+    if (this.#toStart.length > 0) setImmediate(() => this.#startNext());
+    void this.#execute(run);
   }
 
   async #execute(run: Run): Promise<void> {

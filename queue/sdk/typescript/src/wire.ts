@@ -28,6 +28,7 @@ export interface OutMessage {
 export interface PublishRequest {
   queue: string;
   messages: OutMessage[];
+  atomic: boolean;
 }
 
 export interface PublishResult {
@@ -51,6 +52,11 @@ export interface LocateQueueRequest {
 
 export interface LocateQueueResponse {
   ordering?: string;
+  partitions?: Partition[];
+}
+
+export interface Partition {
+  number?: number;
 }
 
 export interface ReceiveRequest {

@@ -1,6 +1,15 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
-import { checkFields, checkInteger, checkKind, checkName, checkNumber, checkObject, checkSignal } from "./check.js";
+import {
+  checkFields,
+  checkInteger,
+  checkKind,
+  checkName,
+  checkNumber,
+  checkObject,
+  checkSignal,
+  checkText,
+} from "./check.js";
 import { invalid } from "./errors.js";
 import type { Handler, Handlers } from "./job.js";
 import { HOUR_MS, YEAR_MS } from "./time.js";
@@ -79,13 +88,13 @@ const FIELDS = [
 
 export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): WorkConfig {
   checkFields("options", options, FIELDS);
-  const { group = "", concurrency = 1, drainMs = 25_000, leaseMs, unknownKindDelayMs = 60_000 } = options;
+  const { group = "$default", concurrency = 1, drainMs = 25_000, leaseMs, unknownKindDelayMs = 60_000 } = options;
   const { consumer = `${hostname().slice(0, 60)}-${process.pid}-${randomUUID().slice(0, 8)}` } = options;
   return {
     subscription: {
       queue: checkName("queue", queue),
-      group: group === "" ? "" : checkName("group", group),
-      consumer: checkName("consumer", consumer),
+      group: group === "" || group === "$default" ? "" : checkName("group", group),
+      consumer: checkText("consumer", consumer, 80),
       concurrency: checkInteger("concurrency", concurrency, 1, 10_000),
       drainMs: checkNumber("drainMs", drainMs, 0, MAX_LEASE_MS),
       leaseMs: leaseMs === undefined ? undefined : checkInteger("leaseMs", leaseMs, 1000, MAX_LEASE_MS),

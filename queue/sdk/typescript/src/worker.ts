@@ -1,17 +1,16 @@
 import { Worker as Thread } from "node:worker_threads";
 import { describe, TierQError } from "./errors.js";
 import { type FromThread, Slots, type ThreadData, type ToThread } from "./link.js";
-import { call } from "./retries.js";
+import { locate } from "./partitions.js";
 import { Runner } from "./runner.js";
 import type { Settings } from "./settings.js";
 import { threadSource } from "./thread-source.js";
 import { onAbort } from "./time.js";
 import { parseToken, type TokenSource } from "./token.js";
 import type { Transport } from "./transport.js";
-import type { LocateQueueRequest, LocateQueueResponse } from "./wire.js";
 import type { WorkConfig } from "./work-options.js";
 
-const LOCATE_LIMITS = { timeoutMs: 3000, idempotent: true };
+const LOCATE_LIMIT_MS = 6000;
 
 /**
  * One call of TierQ.work. Handlers run on the caller's event loop, and the lease thread receives, extends and settles.
@@ -100,10 +99,8 @@ export class Worker {
 
   /** Asks the fleet once. Without an answer the result is true, which is the safe side. */
   async #hasKeyOrder(): Promise<boolean> {
-    const request: LocateQueueRequest = { name: this.#config.subscription.queue };
-    const locate = () => call<LocateQueueResponse>(this.#transport, "QueueService/LocateQueue", request, LOCATE_LIMITS);
     try {
-      this.#keyOrder ??= (await locate()).ordering === "ORDERING_KEY";
+      this.#keyOrder ??= (await locate(this.#transport, this.#config.subscription.queue, LOCATE_LIMIT_MS)).keyOrder;
       return this.#keyOrder;
     } catch {
       return true;

@@ -66,6 +66,7 @@ test("bad input names its field, shows no secret, and sends nothing", async () =
           [1, 1n].map((payload) => ({ kind: "k", payload })),
         ),
     ],
+    [/queue: /, () => tq.enqueue("my queue", "k", 1)],
     [/message.body/, () => tq.publish("q", { body: {} })],
     [/service and method/, () => tq.call("QueueService", "list queues")],
     [/concurrency/, work({ concurrency: 0 })],

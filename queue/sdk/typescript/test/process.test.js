@@ -83,6 +83,16 @@ describe("a process", { concurrency: 4 }, () => {
     assert.equal(await q.count("unfinished"), 1);
   });
 
+  test("sees a signal between handlers that never yield", async (t) => {
+    const q = await createQueue(tq);
+    await q.add("k", 8);
+    const k = `() => { if (runs++ === 0) process.kill(process.pid, "SIGTERM"); block(200); }`;
+    const child = script(t, q, `let runs = 0; tq.work(queue, { group: "g", concurrency: 8 }, { k: ${k} })`);
+    assert.equal(await child.ended, 0, child.stderr);
+    assert.ok((await q.count("acked")) < 8);
+    await q.reach("ready", 8 - (await q.count("acked")));
+  });
+
   test("ends at a second signal", async (t) => {
     const q = await createQueue(tq);
     await q.add("k");

@@ -55,6 +55,35 @@ test("a message that is too large for its queue fails alone", async () => {
   await assert.rejects(tq.enqueue("absent", "k", 1), { code: "UNKNOWN_QUEUE", class: "permanent", effect: "none" });
 });
 
+test("a batch keeps key order in a nearly full queue", async () => {
+  const q = await createQueue(tq, { options: { ordering: "ORDERING_KEY", maxBytes: 1 << 20 } });
+  await tq.publish(q.name, { body: "x".repeat(900_000), key: "other" });
+  const purge = () => tq.call("AdminService", "PurgeQueue", { queue: q.name, all: true });
+  const proxy = await startProxy(host.addr, ({ pass }) =>
+    pass().finally(() => proxy.bodies("Publish").length === 1 && purge()),
+  );
+  const messages = ["x".repeat(300_000), "small"].map((body) => ({ body, key: "a" }));
+  const results = await new TierQ({ addrs: proxy.addr }).publish(q.name, messages);
+  assert.deepEqual(
+    results.map((result) => result.address),
+    ["2", "3"],
+  );
+  assert.ok(proxy.bodies("Publish").length > 1);
+});
+
+test("a batch with key order can span partitions, be repeated, and have an invalid message", async () => {
+  const q = await createQueue(tq, { partitions: 4, options: { ordering: "ORDERING_KEY" } });
+  const messages = range(60).map((i) => ({ body: "", key: `é${i % 20}`, dedupId: `${i}` }));
+  const { results } = await tq.publish(q.name, messages.with(7, { ...messages[7], priority: 1 })).catch((e) => e);
+  assert.equal(results[7].code, "INVALID_ARGUMENT");
+  const again = await tq.publish(q.name, messages);
+  assert.deepEqual(
+    again.map((result) => result.duplicate),
+    range(60).map((i) => i !== 7),
+  );
+  assert.equal(new Set(again.map((result) => result.partition)).size, 4);
+});
+
 test("an answer that is lost, or is not a host's, leads to another host and to one copy", async () => {
   const q = await createQueue(tq, { partitions: 4 });
   const elsewhere = await startProxy(host.addr);
