@@ -96,7 +96,7 @@ func (a *app) rootCommand() *cobra.Command {
 var commands = []func(*app) *cobra.Command{
 	devCommand, initCommand, serveCommand, witnessCommand, configCommand,
 	queueCommand, groupCommand, sendCommand, receiveCommand, settleCommand, deadCommand, delayedCommand, browseCommand, lookupCommand,
-	messageCommand,
+	messageCommand, workCommand,
 	scheduleCommand, applyCommand, exportCommand,
 	statusCommand, tenantCommand, tokenCommand, fleetHostCommand, rebalanceCommand, replicateCommand,
 	leaderCommand, shardCommand, snapshotCommand, doctorCommand, eventsCommand, benchCommand, walCommand, errorsCommand,

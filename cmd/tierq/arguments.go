@@ -47,6 +47,7 @@ func followUsage(c *cobra.Command) {
 	}
 	check, run := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, args []string) error {
+		args, _ = splitCommand(c, args)
 		if err := cmp.Or(checkDirectories(c, args), moveTenants(c, args)); err != nil {
 			return err
 		}
@@ -57,9 +58,18 @@ func followUsage(c *cobra.Command) {
 		return check(c, args)
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
+		args, _ = splitCommand(c, args)
 		args, _ = placeGroup(c, args) // Args has reported any error.
 		return withGroupHint(c, args, run(c, args))
 	}
+}
+
+// splitCommand separates c's own arguments from the words after --, if c's usage line takes a command there.
+func splitCommand(c *cobra.Command, args []string) (own, command []string) {
+	if at := c.ArgsLenAtDash(); at >= 0 && strings.Contains(c.Use, "-- COMMAND") {
+		return args[:at], args[at:]
+	}
+	return args, nil
 }
 
 func checkCount(c *cobra.Command, args []string) error {

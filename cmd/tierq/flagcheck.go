@@ -78,6 +78,8 @@ func (a *app) checkFlags(c *cobra.Command, line []string) (refusal error) {
 		case refusal != nil || flagIsIn(harmlessFlags, c, f):
 		case repeated && isHarmless(c):
 			a.complain(fmt.Sprintf("--%s is given twice: only the last value counts", f.Name))
+		case repeated && strings.HasSuffix(f.Name, "url"): // A URL may hold a secret.
+			refusal = usagef("--%s is given twice: give it once", f.Name)
 		case repeated:
 			refusal = usagef("--%s is given twice, as %.40q and %.40q: give it once", f.Name, before, value)
 		case value == "" && !isHarmless(c) && !flagIsIn(emptyFlags, c, f):

@@ -25,12 +25,13 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		queue-delete queue-grow queue-pause queue-purge queue-resume rebalance receive replicate schedule-delete
 		schedule-pause schedule-put schedule-resume schedule-run send settle-ack settle-extend settle-nack settle-reject
 		settle-release shard-rebuild shard-recover shard-release snapshot-restore snapshot-save tenant-configure
-		tenant-create tenant-delete tenant-put token-create token-revoke init init-add init-renew snapshot-run`)
+		tenant-create tenant-delete tenant-put token-create token-revoke init init-add init-renew snapshot-run work`)
 	strict := strings.Fields(`
 		abort accept accept-clock ack all as atomic cancel catalog consumer delay dry-run due every expect-last file
 		follow for from from-tenant group header hold home host key limit lines lost max min-idle missed moved older
 		other partition partitions priority queue raw reason release replace replicas role since skip-if-pending sqs
-		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep`)
+		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep
+		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url`)
 	for _, o := range slices.Concat(definitions.OptionsOf(&tierqv1.QueueOptions{}),
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())

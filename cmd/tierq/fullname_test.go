@@ -45,8 +45,7 @@ func TestEveryCommandTakesAFullName(t *testing.T) {
 		}
 		commands++
 		line := strings.TrimPrefix(c.CommandPath(), "tierq ") + " shop/orders"
-		use, _, _ := strings.Cut(c.Use, " --")
-		line += strings.Repeat(" 1", len(strings.Fields(use))-2)
+		line += strings.Repeat(" 1", len(argumentsOf(c))-1)
 		got, err := parsed(line)
 		assert.NoError(t, err, line)
 		assert.Regexp(t, `^shop: orders( |$)`, got, line)

@@ -7,7 +7,7 @@ Consumers receive messages in groups. A message's address is its offset in its p
 type heading struct{ title, commands string }
 
 var headings = []heading{
-	{"Messages", "send receive settle browse message dead delayed schedule lookup"},
+	{"Messages", "send receive work settle browse message dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
 	{"Run hosts", "dev init serve witness config host rebalance replicate"},
 	{"Monitor, back up and repair", "status doctor events trail snapshot leader shard wal bench"},
@@ -32,6 +32,9 @@ tierq receive orders --group billing --ack
 tierq receive orders billing --ack                    # the same
 tierq receive orders --group billing --follow --ack   # until Ctrl-C
 tierq receive orders --group billing --json           # prints the receipt`,
+	"work": `
+tierq work mail --group senders --concurrency 8 -- python send.py
+tierq work mail --group senders --url http://127.0.0.1:3000/jobs`,
 	"settle ack": `
 tierq settle ack orders "$RECEIPT" --group billing`,
 	"settle nack": `

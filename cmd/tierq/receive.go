@@ -39,7 +39,8 @@ func receiveCommand(a *app) *cobra.Command {
 			"its lease (visibility timeout) expires. With --follow, the command continues until you press Ctrl-C\n" +
 			"or --max messages have arrived.\n\n" +
 			"--ack acks every message that the command has written, even if the next program never reads it:\n" +
-			"`--max 100 --ack | head -3` shows 3 messages, but acks up to 100. Use --max 3 instead.",
+			"`--max 100 --ack | head -3` shows 3 messages, but acks up to 100. Use --max 3 instead.\n\n" +
+			"To run a program for each message, use `tierq work`, which also extends the leases.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkNames(args[0], f.group); err != nil {
 				return err
@@ -105,6 +106,10 @@ func (a *app) receive(ctx context.Context, queue string, f receiveFlags) error {
 	}
 	o.FailFast = !f.follow && a.timeout == 0
 	o.OnWarning = func(_, text string) { a.complain("warning: " + text) }
+	if f.follow && !f.ack {
+		a.complain("warning: --follow leases messages as fast as they arrive, and extends no lease, so a slow reader " +
+			"gets them again: to run a program for each message, see `tierq work --help`")
+	}
 	r := &receiver{a: a, queue: queue, f: f, out: bufio.NewWriterSize(a.out, 256<<10)}
 	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		r.c = c

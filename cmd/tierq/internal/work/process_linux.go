@@ -1,0 +1,9 @@
+package work
+
+import "syscall"
+
+// processAttributes gives a job a session, and so a process group that a terminal's Ctrl-C does not reach. The job's
+// first process dies with the runner.
+func processAttributes() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+}
