@@ -1,0 +1,61 @@
+"""Checks of arguments. An error names the argument, and never quotes a key or a payload."""
+
+import math
+import re
+from datetime import timedelta
+
+Duration = float | timedelta
+DAY = 86_400
+
+
+def seconds(field: str, value: Duration, least: float = 0, most: float = 3650 * DAY) -> float:
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        raise TypeError(f"{field}: use a number of seconds or a timedelta, not {type(value).__name__}")
+    if not least <= value <= most:
+        raise ValueError(f"{field}: use {least} to {most} seconds, not {value}")
+    return value
+
+
+def milliseconds(value: float) -> int:
+    """Round seconds up, because 0 means "not set" to a host."""
+    return math.ceil(value * 1000)
+
+
+def integer(field: str, value: int, least: int, most: int) -> int:
+    if isinstance(value, bool) or not isinstance(value, int):
+        raise TypeError(f"{field}: use an int, not {type(value).__name__}")
+    if not least <= value <= most:
+        raise ValueError(f"{field}: use {least} to {most}, not {value}")
+    return value
+
+
+def data(field: str, value: str | bytes, most: int, least: int = 0, errors: str = "surrogateescape") -> bytes:
+    if isinstance(value, str):
+        try:
+            value = value.encode(errors=errors)
+        except UnicodeError:
+            raise ValueError(f"{field}: use valid Unicode, without lone surrogates") from None
+    if not isinstance(value, bytes):
+        raise TypeError(f"{field}: use str or bytes, not {type(value).__name__}")
+    if not least <= len(value) <= most:
+        raise ValueError(f"{field}: use {least} to {most} bytes, not {len(value)}")
+    return value
+
+
+def text(field: str, value: str, most: int) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{field}: use a str, not {type(value).__name__}")
+    data(field, value, most, least=1, errors="strict")
+    return value
+
+
+def kind(value: str) -> str:
+    return text("kind", value, 128)
+
+
+def name(field: str, value: str) -> str:
+    if not re.fullmatch(r"[\w-][\w.-]*", text(field, value, 80), re.ASCII):
+        raise ValueError(f"{field}: use A-Z a-z 0-9 . _ - with no dot first, not {value!r}")
+    return value

@@ -1,0 +1,80 @@
+"""The calls of one consumer. Each method blocks for one try, and returns an Error instead of raising it."""
+
+import os
+import socket
+from contextlib import suppress
+
+from . import _wire
+from ._check import milliseconds
+from ._connections import Connections
+from ._errors import Error, refusal
+from ._log import Warnings
+from ._outcome import Outcome
+from ._transport import Transport
+
+POLL = 2
+_RECEIVE_TIMEOUT = 30
+
+Results = list[_wire.SettleResult | Error]
+
+
+class Group:
+    def __init__(self, transport: Transport, queue: str, name: str, consumer: str | None, lease: float | None) -> None:
+        self.transport = transport
+        self.queue = queue
+        self.warn = Warnings(f"queue {queue}, group {name}")
+        self.key_order: bool | None = None  # known before the first message
+        self._name = name
+        self._consumer = consumer or f"{socket.gethostname()[:60]}-{os.getpid()}-{os.urandom(3).hex()}"
+        self._lease = lease
+
+    def receive(self, host: Connections, count: int) -> _wire.ReceiveResponse | Error:
+        request = _wire.ReceiveRequest(queue=self.queue, group=self._name, consumer=self._consumer, forward=True)
+        request.update({"maxMessages": count, "waitMs": milliseconds(POLL), "onePerKey": True})
+        if self._lease:
+            request["leaseMs"] = milliseconds(self._lease)
+        try:
+            if self.key_order is None:
+                located: _wire.LocateQueueResponse = self.transport.send(
+                    "QueueService/LocateQueue", _wire.LocateQueueRequest(name=self.queue), _RECEIVE_TIMEOUT, host
+                )
+                self.key_order = located.get("ordering") == "ORDERING_KEY"
+            response: _wire.ReceiveResponse = self.transport.send(
+                "GroupService/Receive", request, _RECEIVE_TIMEOUT, host
+            )
+        except Error as error:
+            return error
+        return response
+
+    def settle(self, outcome: Outcome, receipts: list[str], lease: float) -> Results:
+        common = _wire.AckRequest(queue=self.queue, group=self._name, receipts=receipts, forward=True, acrossHomes=True)
+        timeout = min(max(lease / 5, 1), 5)  # leaves time for another host before the lease ends
+        try:
+            response: _wire.SettleResponse = self.transport.send_batch(
+                f"GroupService/{outcome.method}", {**common, **dict(outcome.fields)}, len(receipts), timeout
+            )
+        except Error as error:
+            return [error] * len(receipts)
+        return [refusal(result) if result.get("code") else result for result in response["results"]]
+
+    def extend(self, receipts: list[str], lease: float) -> Results:
+        # An older host ends the lease if the length is absent.
+        request = _wire.ExtendRequest(leaseMs=milliseconds(lease))
+        return self.settle(Outcome("Extend", tuple(request.items())), receipts, lease)
+
+    def leave(self) -> None:
+        """Hand over the role of single active consumer. If this fails, the hosts do it after 10 s."""
+        request = _wire.ReleaseRequest(queue=self.queue, group=self._name, leaving=self._consumer, forward=True)
+        with suppress(Error):
+            self.transport.send("GroupService/Release", request, 1)
+
+
+def lease_of(message: _wire.Message) -> float:
+    return int(message.get("leaseMs", 1)) / 1000
+
+
+def is_final(error: Error) -> bool:
+    """Whether repeating a settle or an extend with the same receipt is pointless."""
+    if error.code in ("UNKNOWN_DELIVERY", "STALE_OWNER"):
+        return True
+    return not (error.retryable or error.effect == "maybe" or error.code in ("SKIPPED", "NOT_OWNER"))

@@ -1,0 +1,102 @@
+"""What a handler gets, and what it may raise."""
+
+import math
+import threading
+from base64 import b64decode
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from datetime import datetime, timezone
+from typing import Any, Literal
+
+from . import _check, _wire
+
+
+@dataclass(eq=False, slots=True)
+class Job:
+    """One attempt of a job. A test can make its own, such as Job({"to": "ada"}, attempt=2).
+
+    Attributes:
+        payload: The decoded JSON.
+        id: QUEUE/PARTITION/ADDRESS, which is the same in each attempt.
+        attempt: Counts from 1.
+        key: The key, or "". Keys and header values are decoded as UTF-8 with "surrogateescape".
+        last_failure: Why the previous attempt failed, or "".
+        cancelled: Is set at the time limit, when the lease is lost, and at the end of the drain.
+    """
+
+    payload: Any = field(default=None, repr=False)
+    _: KW_ONLY
+    id: str = ""
+    kind: str = ""
+    attempt: int = 1
+    priority: int = 0
+    key: str = field(default="", repr=False)
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+    last_failure: str = field(default="", repr=False)
+    published_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    cancelled: threading.Event = field(default_factory=threading.Event, repr=False)
+
+    def raise_if_cancelled(self) -> None:
+        """Raise Cancelled if the handler should stop. A handler that simply returns would finish the job."""
+        if self.cancelled.is_set():
+            raise Cancelled
+
+
+def read_job(queue: str, message: _wire.Message) -> Job:
+    """Return the job without its payload. As in Go, the first header of a name counts."""
+    headers = {header["name"]: _text(header.get("value", "")) for header in reversed(message.get("headers", []))}
+    return Job(
+        id=f"{queue}/{message.get('partition', 0)}/{message.get('address', 0)}",
+        kind=headers.get("kind", ""),
+        attempt=message.get("attempt", 1),
+        priority=message.get("priority", 0),
+        key=_text(message.get("key", "")),
+        headers=headers,
+        last_failure=message.get("lastFailure", ""),
+        published_at=datetime.fromtimestamp(int(message.get("publishedUnixMs", 0)) / 1000, timezone.utc),
+    )
+
+
+def _text(encoded: str) -> str:
+    return b64decode(encoded).decode(errors="surrogateescape")
+
+
+def _delay(seconds: _check.Duration, most: float) -> float:
+    """Cut a delay to its range, because it often comes from another service's response."""
+    return min(max(_check.seconds("seconds", seconds, -math.inf, math.inf), 0), most)
+
+
+class Cancelled(Exception):
+    """Raised by Job.raise_if_cancelled."""
+
+
+class Hold(Exception):
+    """Run the job again after `seconds`, without using an attempt. Its key or group can wait too, for up to 12 h."""
+
+    def __init__(self, seconds: _check.Duration, scope: Literal["message", "key", "group"] = "message") -> None:
+        if scope not in ("message", "key", "group"):
+            raise ValueError('scope: use "message", "key" or "group"')
+        super().__init__(seconds, scope)
+        self.seconds = _delay(seconds, 365 * _check.DAY if scope == "message" else _check.DAY / 2)
+        self.scope = scope
+
+
+class Retry(Exception):
+    """Fail this attempt, and run the job again after `seconds` instead of the group's backoff."""
+
+    def __init__(self, seconds: _check.Duration, reason: str = "") -> None:
+        super().__init__(seconds, reason)
+        self.seconds = _delay(seconds, 365 * _check.DAY)
+        self.reason = str(reason)
+
+
+class Reject(Exception):
+    """Make the job a dead letter now."""
+
+    def __init__(self, reason: str = "") -> None:
+        super().__init__(reason)
+        self.reason = str(reason)
+
+
+class Release(Exception):
+    """Return the job to its group now, without using an attempt."""

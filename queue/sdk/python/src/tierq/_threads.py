@@ -1,0 +1,68 @@
+"""The worker's threads.
+
+One thread, the coordinator, owns all state of a worker, so that state needs no locks. Handlers and calls run
+elsewhere, and post their results to the coordinator's inbox.
+"""
+
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from queue import Empty, SimpleQueue
+from typing import TypeVar
+
+_T = TypeVar("_T")
+
+
+class Inbox:
+    """Functions for the coordinator to call. Any thread may post, and so may a signal handler."""
+
+    def __init__(self) -> None:
+        self._queue: SimpleQueue[Callable[[], None]] = SimpleQueue()
+        self.post = self._queue.put
+
+    def process(self, timeout: float) -> None:
+        """Wait for one function, and call all that have arrived."""
+        with suppress(Empty):
+            self._queue.get(timeout=timeout)()
+        for _ in range(self._queue.qsize()):
+            self._queue.get()()
+
+
+class Pool:
+    """Has as many threads as were ever busy at once. Unlike ThreadPoolExecutor, it never blocks the process's exit."""
+
+    def __init__(self, inbox: Inbox, name: str) -> None:
+        self._inbox = inbox
+        self._name = name
+        self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._threads = 0
+        self._busy = 0
+
+    def submit(self, work: Callable[[], _T], done: Callable[[_T], None]) -> None:
+        """Run work in a thread, and then done in the coordinator. An exception of work is raised in the coordinator."""
+        if self._busy == self._threads:
+            threading.Thread(target=self._serve, name=f"{self._name}-{self._threads}", daemon=True).start()
+            self._threads += 1
+        self._busy += 1
+        self._tasks.put(lambda: self._inbox.post(partial(self._finish, done, work())))
+
+    def close(self) -> None:
+        for _ in range(self._threads):
+            self._tasks.put(None)
+
+    def _finish(self, done: Callable[[_T], None], result: _T) -> None:
+        self._busy -= 1
+        done(result)
+
+    def _serve(self) -> None:
+        while task := self._tasks.get():
+            try:
+                task()
+            except BaseException as error:
+                self._inbox.post(partial(_raise, error))
+            del task  # An idle thread must not keep its last payload.
+
+
+def _raise(error: BaseException) -> None:
+    raise error
