@@ -52,8 +52,9 @@ class Host:
 
     @classmethod
     def single(cls, folder, **config):
-        api, admin = free_addrs(2)
-        return cls(folder, api, {"single": True, "listen": {"api": api}, "admin": admin, **config})
+        api, raft, peer, admin = free_addrs(4)
+        listen = {"api": api, "raft": raft, "peer": peer}
+        return cls(folder, api, {"single": True, "listen": listen, "admin": admin, **config})
 
     def start(self):
         self.process = subprocess.Popen(self.command)
