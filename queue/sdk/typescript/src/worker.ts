@@ -4,6 +4,7 @@ import { type FromThread, Slots, type ThreadData, type ToThread } from "./link.j
 import { locate } from "./partitions.js";
 import { Runner } from "./runner.js";
 import type { Settings } from "./settings.js";
+import { onStopSignal } from "./stop-signal.js";
 import { threadSource } from "./thread-source.js";
 import { onAbort } from "./time.js";
 import { parseToken, type TokenSource } from "./token.js";
@@ -125,26 +126,4 @@ function startThread(workerData: ThreadData): Thread {
 function threadFailed(cause: unknown): TierQError {
   const text = `the worker thread that keeps the leases has failed: ${describe(cause)}`;
   return new TierQError({ code: "THREAD_FAILED", class: "fatal", text, cause });
-}
-
-const stoppers = new Set<() => void>();
-
-/** Calls stop at the first SIGINT or SIGTERM, and returns the removal. A second signal ends the process as usual. */
-function onStopSignal(stop: () => void): () => void {
-  if (stoppers.size === 0) process.on("SIGINT", stopAll).on("SIGTERM", stopAll);
-  stoppers.add(stop);
-  return () => removeStopper(stop);
-}
-
-function removeStopper(stop: () => void): void {
-  stoppers.delete(stop);
-  if (stoppers.size === 0) process.off("SIGINT", stopAll).off("SIGTERM", stopAll);
-}
-
-function stopAll(): void {
-  for (const stop of stoppers) {
-    stop();
-    // Libraries such as signal-exit end the process if they find no other listener while they handle the signal.
-    setImmediate(removeStopper, stop);
-  }
 }

@@ -93,14 +93,17 @@ describe("a process", { concurrency: 4 }, () => {
     await q.reach("ready", 8 - (await q.count("acked")));
   });
 
-  test("ends at a second signal", async (t) => {
+  test("ignores the echo of a signal, but ends at a second signal", async (t) => {
     const q = await createQueue(tq);
     await q.add("k");
     const child = script(
       t,
       q,
       `
-      process.once("SIGINT", () => setImmediate(setImmediate, say, "stopping"));
+      process.once("SIGINT", () => setTimeout(() => {
+        process.kill(process.pid, "SIGINT");
+        setInterval(() => process.listenerCount("SIGTERM") === 0 && say("stopping"), 50);
+      }, 5));
       tq.work(queue, { group: "g" }, { k: () => new Promise(() => say("running")) });`,
     );
     await child.says("running");
