@@ -156,6 +156,7 @@ func TestEveryCommandHasACancelRow(t *testing.T) {
 		path := strings.TrimPrefix(c.CommandPath(), "tierq ") + " "
 		local := slices.ContainsFunc(withoutCalls, func(s string) bool { return strings.HasPrefix(path, s+" ") })
 		listed := slices.ContainsFunc(rows, func(r cancelRow) bool { return strings.HasPrefix(r.line+" ", path) })
+		listed = listed || path == "work " // A signal is its normal end: see TestWorkStopsCleanlyAtEachCall.
 		assert.True(t, c.HasSubCommands() || local || listed, "add `tierq %s` to cancelRows", path)
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/node/nodetest"
+	"github.com/tierq/tierq/queue/client"
 )
 
 func TestWorkRefusesBadInput(t *testing.T) { fleettest.Run(t, testWorkRefusesBadInput) }
@@ -56,6 +58,19 @@ func testWorkPassesArgumentsOn(t *testing.T) {
 	s.ok("queue", "create", "q")
 	s.ok("send", "q", "job")
 	require.Equal(t, "a/b --group  -- --help\n", s.ok("work", "q", "--", "echo", "a/b", "--group", "", "--", "--help"))
+}
+
+func TestWorkStopsCleanlyAtEachCall(t *testing.T) { fleettest.Run(t, testWorkStopsCleanlyAtEachCall) }
+
+func testWorkStopsCleanlyAtEachCall(t *testing.T) {
+	host := nodetest.New(t)
+	require.NoError(t, host.Client.EnsureQueue(t.Context(), "q", client.QueueSpec{}))
+	for call := range int64(2) { // The runner locates the queue, and opens a stream.
+		_, stderr, exit, cancelled := cancelAt(t, host.Addr, "work q -- true", call+1)
+		require.True(t, cancelled)
+		require.Equal(t, exitOK, exit, stderr)
+		require.Empty(t, stderr)
+	}
 }
 
 func TestFollowWithoutAckPointsToWork(t *testing.T) {
