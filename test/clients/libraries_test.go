@@ -43,6 +43,14 @@ func TestWithoutTokens(t *testing.T) {
 			installed(t, "gocloud.test"), "-test.run=^TestConformanceSQSTopic$", "-test.v", "-record")
 		require.Equal(t, 15, strings.Count(out, "--- PASS: TestConformanceSQSTopic/"), out)
 	})
+	t.Run("celery lease", func(t *testing.T) {
+		t.Parallel()
+		testCeleryLease(t, f.Hosts[2].API)
+	})
+	t.Run("sqs-consumer heartbeat", func(t *testing.T) {
+		t.Parallel()
+		testConsumerHeartbeat(t, f.Hosts[2].API)
+	})
 	t.Run("manual", func(t *testing.T) {
 		t.Parallel()
 		testManual(t, f.Hosts[0].API)
