@@ -1,15 +1,16 @@
 """Real hosts, and a proxy for the faults that a host cannot show on demand."""
 
+import atexit
 import json
 import os
-import random
 import socket
 import subprocess
+import sys
 import threading
 import time
 import uuid
 from concurrent.futures import Future
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -34,12 +35,17 @@ def cli(*args):
 
 
 def free_addrs(count):
-    """The ports are below the range of outgoing connections, so they stay free while a host restarts."""
-    found = set()
-    while len(found) < count:
-        with suppress(OSError), socket.create_server(("127.0.0.1", random.randrange(10_000, 32_000))) as probe:
-            found.add(f"127.0.0.1:{probe.getsockname()[1]}")
-    return list(found)
+    """On Linux, a bound socket that does not listen reserves its port, and still lets a host listen there."""
+    addrs = []
+    for _ in range(count):
+        reserved = socket.socket()
+        atexit.register(reserved.close)
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        addrs.append(f"127.0.0.1:{reserved.getsockname()[1]}")
+        if sys.platform != "linux":
+            reserved.close()
+    return addrs
 
 
 class Host:

@@ -4,7 +4,15 @@ from contextlib import ExitStack, closing
 import pytest
 from support import PATIENCE, Host, Queue, free_addrs, running, until
 
-from tierq import Client
+from tierq import Client, Error
+
+
+def has_formed(host):
+    try:
+        return Queue(Client(host.addr, timeout=PATIENCE))
+    except Error as error:
+        if error.code != "NO_PLACEMENT":
+            raise
 
 
 @pytest.fixture
@@ -19,6 +27,7 @@ def fleet(tmp_path):
             config = {"host": member["id"], "admin": addr(), "hosts": members}
             host = Host(tmp_path / member["domain"], member.get("api"), config, command)
             hosts.append(stack.enter_context(closing(host)))
+        until(lambda: has_formed(hosts[1]))
         yield hosts[:2]
 
 

@@ -118,7 +118,8 @@ def test_an_unknown_queue_fails_at_once(proxy):
 
 
 def test_call_repeats_an_unknown_outcome_only_if_idempotent(proxy):
-    proxy.faults["ListQueues"] = [refuse(503, "NO_LEADER"), lose_response, lose_response]
+    starting = refuse(400, "NOT_REPLICA", **{"class": "ask-again"})
+    proxy.faults["ListQueues"] = [starting, refuse(503, "NO_LEADER"), lose_response, lose_response]
     with pytest.raises(Error, match="effect: maybe"):
         proxy.tq.call("QueueService", "ListQueues")
     assert proxy.tq.call("QueueService", "ListQueues", idempotent=True)["queues"]

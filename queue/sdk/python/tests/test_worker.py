@@ -10,6 +10,7 @@ from support import PATIENCE, Queue, background, running, until
 
 from tierq import Error, Hold, Job, Message, Reject, Release, Retry, StuckError, Worker
 from tierq._leases import Lease
+from tierq._threads import Inbox
 
 
 def as_async(handler):
@@ -185,3 +186,16 @@ def test_a_worker_waits_for_a_paused_group(tq, caplog):
         until(lambda: "GROUP_PAUSED" in caplog.text)
         tq.call("AdminService", "ResumeGroup", {"queue": queue.name, "name": "g"})
         queue.wait(acked=1)
+
+
+def test_the_main_loop_wakes_after_a_timeout_that_has_already_passed():
+    inbox, calls = Inbox(), []
+
+    def loop():
+        for _ in range(2000):
+            inbox.post(lambda: calls.append(None))
+            inbox.process(1e-7)
+            inbox.process(1e-7)
+
+    background(loop).result(PATIENCE)
+    assert len(calls) == 2000

@@ -5,28 +5,37 @@ elsewhere, and post their results to the coordinator's inbox.
 """
 
 import threading
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from queue import Empty, SimpleQueue
+from queue import SimpleQueue
 from typing import TypeVar
 
 _T = TypeVar("_T")
 
 
 class Inbox:
-    """Functions for the coordinator to call. Any thread may post, and so may a signal handler."""
+    """Functions for the coordinator to call. Any thread may post, and so may a signal handler.
+
+    Queue and Event are not safe in a signal handler. SimpleQueue.get can miss its timeout in older Pythons.
+    """
 
     def __init__(self) -> None:
-        self._queue: SimpleQueue[Callable[[], None]] = SimpleQueue()
-        self.post = self._queue.put
+        self._functions: deque[Callable[[], None]] = deque()
+        self._empty = threading.Lock()
+
+    def post(self, function: Callable[[], None]) -> None:
+        self._functions.append(function)
+        if self._empty.locked():
+            with suppress(RuntimeError):  # Another thread was faster.
+                self._empty.release()
 
     def process(self, timeout: float) -> None:
         """Wait for one function, and call all that have arrived."""
-        with suppress(Empty):
-            self._queue.get(timeout=timeout)()
-        for _ in range(self._queue.qsize()):
-            self._queue.get()()
+        self._empty.acquire(timeout=timeout)
+        for _ in range(len(self._functions)):
+            self._functions.popleft()()
 
 
 class Pool:

@@ -86,7 +86,7 @@ class Transport:
                 if unknown := unknown or error.effect == "maybe":
                     error.effect = "maybe"
                 safe = idempotent or error.effect == "none"
-                lasting = error.error_class != "retry" or error.status == 404
+                lasting = error.error_class == "operator" or error.code == "MUTATION_FENCED" or error.status == 404
                 if not (safe and error.retryable and tries.pause(error, lasting=lasting)):
                     raise
 
@@ -109,6 +109,8 @@ def _decode(host: Connections, status: int, content: bytes) -> dict[str, Any]:
         if status == 400 and b"HTTPS" in content:
             advice = "set ca (TIERQ_CA), or write https://"
             error = Error("TLS_FAILED", f"{host.address} expects TLS: {advice}", "none", "operator")
+        elif status == 404:
+            error = Error("UNAVAILABLE", f"{host.address} sent HTTP 404: check the address and the method", "maybe")
         else:  # The body is not quoted, because a proxy may echo the request.
             error = Error("UNAVAILABLE", f"{host.address} sent HTTP {status} without a TierQ response", "maybe")
         error.status = status
