@@ -11,6 +11,7 @@ package tracing
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -87,6 +88,7 @@ func (t Tracer) Wrap(next client.Handler) client.Handler {
 			defer span.End()
 			if err == errNoReturn || outcome.Of(ctx, err).Failed() {
 				span.SetStatus(codes.Error, outcome.Text(err))
+				span.SetAttributes(attribute.String("error.type", errorType(err)))
 			}
 		}()
 		err = next(ctx, d)
@@ -95,6 +97,18 @@ func (t Tracer) Wrap(next client.Handler) client.Handler {
 }
 
 var errNoReturn = errors.New("the handler did not return")
+
+// errorType names the kind of a failure with few distinct values: the first type that fmt.Errorf has not made.
+func errorType(err error) string {
+	if err == errNoReturn {
+		return "panic"
+	}
+	name := fmt.Sprintf("%T", err)
+	if cause := errors.Unwrap(err); cause != nil && strings.HasPrefix(name, "*fmt.") {
+		return errorType(cause)
+	}
+	return name
+}
 
 func (t Tracer) provider() trace.TracerProvider {
 	if t.Provider == nil {
@@ -120,7 +134,7 @@ func attributesOf(d *client.Delivery) []attribute.KeyValue {
 		attribute.String("messaging.destination.name", d.Queue),
 		attribute.String("messaging.destination.partition.id", strconv.FormatUint(uint64(d.Partition), 10)),
 		attribute.String("messaging.consumer.group.name", d.Group),
-		attribute.String("messaging.message.id", strconv.FormatUint(d.Address, 10)),
+		attribute.String("messaging.message.id", fmt.Sprintf("%s/%d/%d", d.Queue, d.Partition, d.Address)),
 		attribute.Int64("messaging.tierq.attempt", int64(d.Attempt)),
 		attribute.Int64("messaging.tierq.waited_ms", max(time.Since(d.Published).Milliseconds(), 0)),
 	}

@@ -148,3 +148,13 @@ func TestStatus(t *testing.T) {
 	assert.PanicsWithValue(t, "boom", func() { _ = handler(t.Context(), &client.Delivery{}) })
 	assert.Equal(t, codes.Error, spans.GetSpans()[0].Status.Code)
 }
+
+func TestFailedSpanNamesItsErrorAndMessage(t *testing.T) {
+	tracer, spans := recording()
+	failure := fmt.Errorf("order 7: %w", &client.Reject{})
+	handler := tracer.Wrap(func(context.Context, *client.Delivery) error { return failure })
+	assert.Error(t, handler(t.Context(), &client.Delivery{Queue: "q", Partition: 2, Address: 7}))
+	assert.Subset(t, spans.GetSpans()[0].Attributes, []attribute.KeyValue{
+		attribute.String("error.type", "*client.Reject"), attribute.String("messaging.message.id", "q/2/7"),
+	})
+}
