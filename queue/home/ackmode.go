@@ -63,24 +63,33 @@ func (l *Ledger) leaseOver(e *entry, at moment) (bool, error) {
 	return lease.Name == e.lease && lease.Deadline+skewMargin <= at.stamp, err
 }
 
-// ackEarlier decides on a receipt of an earlier epoch whose lease this ledger does not know. Receipts name no round, so
-// the receipt of a redriven message may be older than the redrive, and is refused.
+// ackEarlier decides on a receipt of an earlier epoch whose lease this ledger does not know.
 func (l *Ledger) ackEarlier(r Receipt, patient bool, by ref, at moment) (code.Code, error) {
+	e, err := l.undeliveredSince(r, at)
+	if e == nil {
+		return code.StaleOwner, err
+	}
+	return l.ackEntry(e, patient, by, at.now), nil
+}
+
+// undeliveredSince tracks and returns the message of an earlier epoch's receipt; nil if somebody may have had the
+// message since. Receipts name no round, so the receipt of a redriven message may be older than the redrive.
+func (l *Ledger) undeliveredSince(r Receipt, at moment) (*entry, error) {
 	if l.since == 0 || r.Lease.Epoch < l.since || r.Address <= l.shedTo {
-		return code.StaleOwner, nil
+		return nil, nil
 	}
 	e := l.tracked[r.Address]
 	if e == nil {
 		d, ok, err := deliverable(l.reader, l.id, r.Address)
 		if !ok || d.Retry.Round > 0 {
-			return code.StaleOwner, err
+			return nil, err
 		}
 		e = l.admit(&d, l.unscanned(&d), at.now, at.stamp)
 	}
 	if e.had || e.dead || e.round > 0 {
-		return code.StaleOwner, nil
+		return nil, nil
 	}
-	return l.ackEntry(e, patient, by, at.now), nil
+	return e, nil
 }
 
 // deliverable reads one message of a group; false if the message is finished or dead.
@@ -96,6 +105,8 @@ func deliverable(r queue.Reader, id queue.GroupID, a queue.Address) (queue.Deliv
 type settlement struct {
 	ack    bool
 	across bool
+	// reinstates makes the call wait while the run-out of one of its leases is being recorded.
+	reinstates bool
 
 	own       []bool        // by item: the receipt is of this group, since the last recovery
 	foreign   []bool        // by item: the receipt is of an earlier epoch, and the ledger did not know its lease
@@ -106,8 +117,9 @@ type settlement struct {
 // arrive notes what the group knows of the receipts. An ack across homes first waits for the ledger.
 func (s *settlement) arrive(ctx context.Context, g *group, rs []Receipt) error {
 	earlier := func(r Receipt) bool { return g.owns(r) && r.Lease.Epoch <= g.info.Epoch }
-	if s.across && g.led == nil && slices.ContainsFunc(rs, earlier) {
-		err := g.awaitOr(ctx, true, func() (bool, error) { return g.led != nil && !g.moving, g.enter() })
+	ready := func() bool { return g.led != nil && !(s.reinstates && slices.ContainsFunc(rs, g.led.runningOut)) }
+	if s.across && !ready() && slices.ContainsFunc(rs, earlier) {
+		err := g.awaitOr(ctx, true, func() (bool, error) { return ready() && !g.moving, g.enter() })
 		if err != nil {
 			return err
 		}

@@ -142,6 +142,8 @@ type RejectItem struct {
 type ExtendItem struct {
 	Receipt string
 	Lease   time.Duration
+	// AtMost cuts a Lease that would end beyond MaxLease from the hand-out, instead of refusing it.
+	AtMost bool
 }
 
 // ItemResult is the outcome of one item of a call. Code is code.OK when it took effect.
@@ -163,6 +165,8 @@ type ItemResult struct {
 	// Already says that the message was gone before: finished, a dead letter, or expired. Only refusals of Nack and
 	// Extend set it, and results of AckWith with AcrossHomes or LiveLease.
 	Already bool
+	// Longest is how long the lease can still last. Only Extend sets it.
+	Longest time.Duration
 }
 
 // DeadResult is the outcome of Redrive or PurgeDead for one dead letter.

@@ -15,6 +15,14 @@ const maxFailures = math.MaxInt32
 // failures is a message's count after one more failure.
 func (e *entry) failures() uint32 { return min(e.attempts, maxFailures-1) + 1 }
 
+// leaseAttempt is a message's count after its present lease has failed.
+func (e *entry) leaseAttempt() uint32 {
+	if e.counted {
+		return e.attempts
+	}
+	return e.failures()
+}
+
 // exhausts says whether so many failures leave no attempt.
 func (l *Ledger) exhausts(failures uint32) bool {
 	return !l.cfg.UnlimitedAttempts && failures >= l.cfg.MaxAttempts

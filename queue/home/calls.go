@@ -64,14 +64,25 @@ func (k *Keeper) Reject(ctx context.Context, group string, items []RejectItem) (
 // so it holds at every later home too. InvalidArgument says that the lease would last longer than MaxLease from its
 // hand-out, as far as this home knows that. See Ack for errors and unknown outcomes.
 func (k *Keeper) Extend(ctx context.Context, group string, items []ExtendItem) ([]ItemResult, error) {
-	return k.settleAs(ctx, &settlement{}, group, len(items), func(i int) string { return items[i].Receipt },
+	longest := make([]time.Duration, len(items))
+	results, err := k.settleAs(ctx, &settlement{}, group, len(items), func(i int) string { return items[i].Receipt },
 		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) {
 			d := items[by.i].Lease
 			if d < 0 || d > MaxLease {
 				return code.InvalidArgument, nil
 			}
+			if e := l.named(r); e != nil {
+				longest[by.i] = max(e.handed+MaxLease-at.now, 0)
+			}
+			if items[by.i].AtMost && longest[by.i] > 0 {
+				d = min(d, longest[by.i])
+			}
 			return l.extend(r, d, by, at.now, at.stamp), nil
 		})
+	for i := range results {
+		results[i].Longest = longest[i]
+	}
+	return results, err
 }
 
 // moment is both clocks at one call.

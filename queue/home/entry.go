@@ -39,6 +39,7 @@ type entry struct {
 	dead      bool // a dead letter that is only here for its unresolved command
 	had       bool // somebody has had a lease of it that this ledger knew
 	nacked    bool // its last lease ended by a nack
+	counted   bool // its lease has used an attempt already, and uses no second one if it is reinstated
 	unmet     bool // tracked before the scan has met it: see order.go
 	delayed   bool // it has an entry in the delayed index
 	paid      bool // its lease has spent tokens

@@ -271,7 +271,7 @@ func (l *Ledger) runOut(now time.Duration, stamp queue.Stamp) {
 // fail decides a failure of a leased message: it comes again after the group's backoff, or delay if that is not
 // nil; the last attempt makes it a dead letter, or leaves it spent, without a backoff.
 func (l *Ledger) fail(e *entry, reason string, delay *time.Duration, now time.Duration, stamp queue.Stamp) *op {
-	attempts := e.failures()
+	attempts := e.leaseAttempt()
 	if l.exhausts(attempts) && !l.cfg.DeadAtReceive {
 		return l.decide(e, queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: attempts, Reason: reason}, now)
 	}

@@ -354,7 +354,7 @@ func (l *Ledger) untrack(e *entry) {
 func (l *Ledger) hold(e *entry, name string, now time.Duration) {
 	c := l.consumer(name, now)
 	c.held++
-	e.consumer, e.live, e.had, e.nacked = c, true, true, false
+	e.consumer, e.live, e.had, e.nacked, e.counted = c, true, true, false, false
 	l.leased++
 	l.countOut(e, 1)
 	if l.flows != nil {

@@ -389,6 +389,7 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 		"move":      step(func() { w.move() }),
 		"configure": step(w.configure),
 		"ack with":  step(w.ackWith),
+		"reinstate": step(w.reinstate),
 		"act":       step(w.act),
 	}
 	for range 3 { // often

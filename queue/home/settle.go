@@ -156,7 +156,8 @@ func (l *Ledger) reject(r Receipt, reason string, by ref, now time.Duration) cod
 		}
 		return c
 	}
-	l.decide(e, queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: e.attempts + 1, Reason: cutReason(reason)}, now).join(by)
+	dead := queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: e.leaseAttempt(), Reason: cutReason(reason)}
+	l.decide(e, dead, now).join(by)
 	return 0
 }
 
@@ -321,7 +322,7 @@ func (l *Ledger) failed(o *op, now time.Duration) {
 	l.unhold(e)
 	e.recorded, e.kept = false, false
 	resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, NotBefore: e.notBefore})
-	e.nacked = !o.runOut
+	e.nacked, e.counted = !o.runOut, true
 	if len(o.late) > 0 {
 		a := l.beginAck(e, false, now)
 		for _, r := range o.late {
