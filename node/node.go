@@ -99,6 +99,7 @@ type Node struct {
 
 	api, admin *http.Server
 	lean       *lean.Server // of api
+	public     *api.Server  // nil on a witness
 	health     health.State
 	apiAddr    net.Addr
 	adminAddr  net.Addr
@@ -271,7 +272,7 @@ func (n *Node) serve(ls Listeners) {
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
 			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: find.search,
-			Messages: find,
+			Messages: find, ForwardReleases: api.ForwardTenant(n.stops.Client),
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
@@ -294,6 +295,7 @@ func (n *Node) serve(ls Listeners) {
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
 			Monitor: n.monitor, Credentials: n.access.Credentials, SetLabels: n.setLabels, Warn: n.warnOfDefaultGroup,
 		})
+		n.public = public
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")
 		backend.ensure, n.quotas.HasGroup = public.EnsureDefaultGroup, public.HasGroup
@@ -375,6 +377,11 @@ func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.health.Stop()
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+		if n.public != nil {
+			brief, done := context.WithTimeout(ctx, listenerGrace)
+			n.public.StopForwardedReceives(brief)
+			done()
+		}
 		full := n.cfg.Self().Role == RoleFull
 		if full {
 			n.stops.AnnounceStop(ctx)

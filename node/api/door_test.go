@@ -125,3 +125,31 @@ func TestFailedGiveBackIsReported(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 }
+
+// movingHome refuses the first settles, as a new home does that has not applied the move yet.
+type movingHome struct {
+	unknownQueues
+	calls int
+}
+
+func (b *movingHome) Settle(context.Context, Settle) ([]SettleResult, error) {
+	switch b.calls++; b.calls {
+	case 1:
+		return nil, code.New(code.NotOwner, "")
+	case 2:
+		return []SettleResult{{Err: code.New(code.NotOwner, "")}}, nil
+	}
+	return []SettleResult{{}}, nil
+}
+
+func TestGiveBackFollowsAMove(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		peer := func(uint64) (*http.Client, string) { return nil, "" }
+		for _, o := range []Options{{Forward: peer}, {ForwardReleases: peer}} {
+			b := &movingHome{}
+			o.Backend = b
+			groupService{NewServer(o)}.settleUnasked(t.Context(), Settle{Kind: SettleRelease, Receipts: []string{"r"}})
+			require.Equal(t, 3, b.calls)
+		}
+	})
+}

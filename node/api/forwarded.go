@@ -22,6 +22,10 @@ func (s *Server) forwards(asked bool) bool {
 	return s.router.Peer != nil && (asked || s.forwardConsumers || s.router.Unnamed != nil && s.router.Unnamed())
 }
 
+// StopForwardedReceives sends the consumers that this host forwards to other hosts. Call it while the Backend still
+// serves: a message that is fetched later could be neither delivered nor given back, and would lose an attempt.
+func (s *Server) StopForwardedReceives(ctx context.Context) { s.router.StopReceives(ctx) }
+
 // receiveForwarded receives from the homes of all partitions that r names.
 func (s groupService) receiveForwarded(ctx context.Context, r Receive) (*tierqv1.ReceiveResponse, error) {
 	if r.QueueID == nil {

@@ -3,8 +3,10 @@ package api
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tierq/tierq/node/internal/refusal"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -16,6 +18,9 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
+	if s.releaser != nil {
+		s.Server = s.releaser
+	}
 	settle := s.settleAtHome
 	switch {
 	case r.Partition == nil && r.Forward:
@@ -23,10 +28,14 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 	case r.Kind == SettleUnseen && !r.Forward: // The stream's home was here, and a new home counts all leases.
 		settle = s.settleHere
 	}
-	r.Forward = false // Leases end with their home, so nothing waits for the next home.
+	r.Forward = false // Young leases end with a home that has crashed, so nothing waits for its successor.
 	var failure error
 	for r.Receipts = range slices.Chunk(r.Receipts, maxSettle) {
 		resp, err := settle(ctx, r)
+		for r.Kind == SettleRelease && s.router.Peer != nil && homeMoves(resp, err) && ctx.Err() == nil {
+			<-time.After(movePause)
+			resp, err = settle(ctx, r)
+		}
 		if err != nil && !leaseIsOver(refusal.Of(err).Code) {
 			failure = err
 		}
@@ -39,6 +48,15 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 	if failure != nil && s.onFailure != nil {
 		s.onFailure(ctx, r.Queue, failure)
 	}
+}
+
+// movePause is the time between two releases while their home moves.
+const movePause = 20 * time.Millisecond
+
+// homeMoves reports whether a settle has come between two homes. A planned move takes all leases along.
+func homeMoves(resp *tierqv1.SettleResponse, err error) bool {
+	return err != nil && refusal.Of(err).Code == code.NotOwner || slices.ContainsFunc(resp.GetResults(),
+		func(r *tierqv1.SettleResult) bool { return code.Code(r.GetCode()) == code.NotOwner })
 }
 
 // leaseIsOver reports whether the answer to a settle leaves nothing to give back.

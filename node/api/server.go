@@ -54,9 +54,11 @@ type Server struct {
 	// onRefusal counts.
 	onRefusal func(code.Code)
 	onFailure func(ctx context.Context, queue string, err error)
-	admit     func(ctx context.Context, messages int) error
-	begin     BeginFunc
-	now       func() (queue.Stamp, error)
+	// releaser gives back unsent messages in place of this server; it may be nil.
+	releaser *Server
+	admit    func(ctx context.Context, messages int) error
+	begin    BeginFunc
+	now      func() (queue.Stamp, error)
 
 	replication replicationService
 	layouts     Layouts
@@ -107,10 +109,13 @@ type Options struct {
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
-	Forward   Forward
-	Logger    *zap.Logger
-	OnForward func()
-	OnRefusal func(code.Code)
+	Forward Forward
+	// ForwardReleases is Forward for a server that forwards no call. It serves only to give back unsent messages whose
+	// home has moved.
+	ForwardReleases Forward
+	Logger          *zap.Logger
+	OnForward       func()
+	OnRefusal       func(code.Code)
 	// OnFailure is told of leases that could not be given back for a consumer; it may be nil.
 	OnFailure func(ctx context.Context, queue string, err error)
 	// Gate is the budget of requests; nil makes one of the default size.
@@ -158,6 +163,10 @@ func NewServer(o Options) *Server {
 	}
 	if s.admit == nil {
 		s.admit = func(context.Context, int) error { return nil }
+	}
+	if o.ForwardReleases != nil {
+		o.Forward, o.ForwardReleases = o.ForwardReleases, nil
+		s.releaser = NewServer(o)
 	}
 	return s
 }

@@ -51,12 +51,16 @@ func Gather(ctx context.Context, r *Router, m *tierqv1.ReceiveRequest, homes Hom
 		end:     time.Now().Add(time.Duration(m.GetWaitMs()) * time.Millisecond),
 		answers: make(chan answer), over: make(chan struct{}),
 	}
-	err := g.run(ctx)
+	serving, done := r.receives.begin(ctx)
+	defer done()
+	err := g.run(serving)
 	g.finish(ctx)
 	switch {
 	case ctx.Err() != nil:
 		homes.GiveBack(g.out.Messages)
 		return nil, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}
+	case len(g.out.Messages) == 0 && serving.Err() != nil:
+		return nil, code.New(code.ShuttingDown, "")
 	case len(g.out.Messages) == 0 && err != nil:
 		return nil, err
 	}
@@ -216,7 +220,7 @@ func (g *gathering) ask(ctx context.Context, s *source, wait time.Duration) {
 	if local {
 		g.local.Go(request)
 	} else {
-		go request() // The caller does not wait for a slow host. pollGrace ends the request.
+		g.router.receives.running.Go(request) // The caller does not wait for a slow host. pollGrace ends the request.
 	}
 }
 

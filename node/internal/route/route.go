@@ -42,6 +42,7 @@ type Router struct {
 
 	turns    sync.Map     // a key of Turn to *atomic.Uint32
 	turnKeys atomic.Int64 // how many keys were ever put into turns
+	receives openReceives
 }
 
 // Place says where a call belongs that this host has not served. The zero Host and Partitions mean nowhere else.
