@@ -214,9 +214,7 @@ func testPlainDispatch(f *partitionFleet) {
 	require.Equal(f, "outranked", f.verdict("http", 1, ""))
 	got := call("receive?group=g&wait=20s", http.StatusOK).Messages[0]
 	require.EqualValues(f, 7, got.Priority)
-	for _, bad := range []string{"hold=all&delay=1s", "hold=key&delay=1s", "hold=group", "hold=group&delay=13h"} {
-		call("release?group=g&receipt="+got.Receipt+"&"+bad, http.StatusBadRequest)
-	}
+	call("release?group=g&hold=all&delay=1s&receipt="+got.Receipt, http.StatusBadRequest)
 	call("release?group=g&delay=1h&hold=group&receipt="+got.Receipt, http.StatusOK)
 	require.Empty(f, call("receive?group=g&wait=50ms", http.StatusOK).Messages)
 	require.Equal(f, "held", f.verdict("http", 1, ""))

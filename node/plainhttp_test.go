@@ -24,7 +24,11 @@ type plainAnswer struct {
 	header     http.Header
 	Name, Text string
 	Duplicate  bool
-	Messages   []struct {
+	Results    []struct {
+		Warning string
+		LeaseMs int `json:"lease_ms"`
+	}
+	Messages []struct {
 		Receipt, Body                string
 		Attempt, Partition, Priority int
 	}

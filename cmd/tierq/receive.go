@@ -195,7 +195,7 @@ func (r *receiver) ack(ctx context.Context, ds []*client.Delivery) error {
 	for i, d := range ds {
 		receipts[i] = d.Receipt
 	}
-	rs, err := r.c.Ack(ctx, r.queue, r.f.group, receipts...)
+	rs, err := r.c.AckWith(ctx, r.queue, r.f.group, client.AckOptions{AcrossHomes: true}, receipts...)
 	for _, s := range rs {
 		switch {
 		case s.Err == nil:

@@ -106,8 +106,8 @@ func TestErrorClasses(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/errors.md")
 	require.NoError(t, err)
 	for _, i := range code.All() {
-		require.Contains(t, string(page), "| "+i.Name+" | "+classNames[i.Class]+" |")
-		require.Contains(t, string(page), "\n| "+classNames[i.Class]+" |")
+		require.Contains(t, string(page), "| "+i.Name+" | "+i.Class.Label()+" |")
+		require.Contains(t, string(page), "\n| "+i.Class.Label()+" |")
 	}
 }
 

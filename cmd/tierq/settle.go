@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -44,12 +45,17 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				results, err := do(ctx, c, args[0], group, args[1:])
 				t := newTable("ADDRESS", "RESULT", "ALREADY", "RECEIPT")
+				var warning string
 				for _, r := range results {
 					result := code.OK.String()
 					if r.Err != nil {
 						result = r.Err.Code.String()
 					}
 					t.add(r.Address, result, r.Already, r.Receipt)
+					warning = cmp.Or(warning, r.Warning)
+				}
+				if warning != "" {
+					a.complain("warning: " + warning)
 				}
 				return errors.Join(a.print(t), err)
 			})
@@ -62,10 +68,14 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 func noCheck() error { return nil }
 
 func settleAck(a *app) *cobra.Command {
-	return settleOne(a, "ack", "acknowledge messages as processed (SQS: delete them)", noCheck,
+	var o client.AckOptions
+	c := settleOne(a, "ack", "acknowledge messages as processed (SQS: delete them)", noCheck,
 		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
-			return c.Ack(ctx, queue, group, receipts...)
+			return c.AckWith(ctx, queue, group, o, receipts...)
 		})
+	c.Flags().BoolVar(&o.AcrossHomes, "across-homes", false,
+		"also accept a receipt from a host that has crashed, unless the message was redelivered")
+	return c
 }
 
 func settleNack(a *app) *cobra.Command {
@@ -75,7 +85,7 @@ func settleNack(a *app) *cobra.Command {
 		if delay < -1 || delay > 365*24*time.Hour {
 			return usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
 		}
-		return checkReason(reason)
+		return nil
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
 		return c.Nack(ctx, queue, group, delay, reason, receipts...)
 	})
@@ -83,13 +93,6 @@ func settleNack(a *app) *cobra.Command {
 		"delay before the messages are redelivered (default: the group's backoff)")
 	c.Flags().StringVar(&reason, "reason", "", "failure reason, shown with the retrying message or dead letter")
 	return c
-}
-
-func checkReason(reason string) error {
-	if len(reason) > 255 {
-		return usagef("--reason has %d bytes: at most 255", len(reason))
-	}
-	return nil
 }
 
 func settleRelease(a *app) *cobra.Command {
@@ -118,8 +121,7 @@ func settleRelease(a *app) *cobra.Command {
 
 func settleReject(a *app) *cobra.Command {
 	var reason string
-	c := settleOne(a, "reject", "move messages to the dead letters now, without further attempts",
-		func() error { return checkReason(reason) },
+	c := settleOne(a, "reject", "move messages to the dead letters now, without further attempts", noCheck,
 		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
 			return c.Reject(ctx, queue, group, reason, receipts...)
 		})

@@ -34,7 +34,9 @@ paths:
           schema: {$ref: "#/components/schemas/Duration"}
         - name: dedup_id
           in: query
-          description: A repeat with this id is stored once, within the queue's dedup window; at most 255 bytes.
+          description: >-
+            A repeat with this id is stored once, within the queue's dedup window; at most 255 bytes. The request
+            header Idempotency-Key has no effect.
           schema: {type: string}
         - name: due
           in: query
@@ -44,15 +46,15 @@ paths:
           in: query
           description: 9 goes first. A queue with key order refuses a priority above 0.
           schema: {type: integer, minimum: 0, maximum: 9, default: 0}
-        - name: header.NAME
+        - name: header
           in: query
           description: >-
-            Each parameter header.NAME=VALUE gives the message a header. A NAME is UTF-8 of 1 to 255 bytes, and its case
-            is kept. The URL and the request's headers have at most 32 KiB together.
-          style: form
+            Each parameter header[NAME]=VALUE, or header.NAME=VALUE, gives the message a header. A NAME is UTF-8 of 1 to
+            255 bytes, and its case is kept. The URL and the request's headers have at most 32 KiB together.
+          style: deepObject
           explode: true
           schema: {type: object, maxProperties: 64, additionalProperties: {type: string}}
-          example: {header.kind: welcome}
+          example: {kind: welcome}
         - name: traceparent
           in: header
           description: >-
@@ -66,6 +68,8 @@ paths:
       requestBody:
         description: The message. Any Content-Type will do, and none is stored. Content-Encoding is refused.
         content:
+          application/json:
+            schema: {description: "Any JSON value. Pass the value itself, not its JSON text."}
           application/octet-stream:
             schema: {type: string, format: binary}
       responses:
@@ -98,6 +102,26 @@ paths:
           in: query
           description: The caller's name, for a group's limits. A group with a single active consumer needs the name.
           schema: {type: string, maxLength: 80}
+        - name: max_bytes
+          in: query
+          description: The most bytes of bodies, keys and headers. The first message comes whatever its size.
+          schema: {type: integer, minimum: 0}
+        - name: partition
+          in: query
+          description: Receive only from this partition.
+          schema: {type: integer, minimum: 0}
+        - name: min_index
+          in: query
+          description: Wait until the partition has applied this index, which a publish of tierq.v1 returns.
+          schema: {type: string, pattern: "^[0-9]+$"}
+        - name: one_per_key
+          in: query
+          description: In a group with key batches, return only one message of each key.
+          schema: {type: boolean, default: false}
+        - name: keep_turn
+          in: query
+          description: In a group with key batches, do not move these keys behind the other waiting keys.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The leased messages. The list is empty if none came in time.
@@ -113,6 +137,15 @@ paths:
         - $ref: "#/components/parameters/queue"
         - $ref: "#/components/parameters/group"
         - $ref: "#/components/parameters/receipt"
+        - name: live_lease
+          in: query
+          description: Refuse a lease that has run out, even if the message has not been delivered since.
+          schema: {type: boolean, default: false}
+        - name: patient
+          in: query
+          description: Let the ack wait up to 20 ms, so that it shares a write with other acks.
+          schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
@@ -128,10 +161,11 @@ paths:
         - name: delay
           in: query
           description: >-
-            The pause before the next delivery; at most the queue's maximum delay, or 12h if that is more. The default
+            The pause before the next delivery; cut to the queue's maximum delay, or 12h if that is more. The default
             is the group's backoff.
           schema: {$ref: "#/components/schemas/Duration"}
         - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
@@ -147,15 +181,33 @@ paths:
         - name: delay
           in: query
           description: >-
-            The pause before the next delivery; at most the queue's maximum delay, or 12h if that is more. The default
+            The pause before the next delivery; cut to the queue's maximum delay, or 12h if that is more. The default
             is none.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: hold
           in: query
           description: >-
-            What else waits during the delay, which is then at most 12h: each message's key, or the group in each
-            message's partition. A key needs key order, a fair group or a limit per key.
+            What else waits during the delay, which is then cut to 12h: each message's key, or the group in each
+            message's partition. A key needs key order, a fair group or a limit per key; otherwise only the message
+            waits, and the result has a warning.
           schema: {type: string, enum: [key, group]}
+        - name: leaving
+          in: query
+          description: The name of a single active consumer that stops, in place of receipts.
+          schema: {type: string, maxLength: 80}
+        - name: partition
+          in: query
+          description: With leaving, give up only this partition.
+          schema: {type: integer, minimum: 0}
+        - name: unsent
+          in: query
+          description: No handler has seen the messages, so they do not count against a rate limit.
+          schema: {type: boolean, default: false}
+        - name: at_lease_end
+          in: query
+          description: Keep the leases until they run out, and count no attempt then.
+          schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
@@ -169,6 +221,7 @@ paths:
         - $ref: "#/components/parameters/group"
         - $ref: "#/components/parameters/receipt"
         - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
@@ -183,9 +236,11 @@ paths:
         - $ref: "#/components/parameters/receipt"
         - name: lease
           in: query
-          required: true
-          description: Each lease ends this long from now, and at most 12h after its message was delivered.
+          description: >-
+            Each lease ends this long from now, and at most 12h after its message was delivered. The default is the
+            group's lease. 0 ends the lease now, which counts an attempt.
           schema: {$ref: "#/components/schemas/Duration"}
+        - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
@@ -217,8 +272,15 @@ components:
     reason:
       name: reason
       in: query
-      description: Why the message failed; at most 255 bytes.
+      description: Why the message failed. The host keeps the first 255 bytes.
       schema: {type: string}
+    acrossHomes:
+      name: across_homes
+      in: query
+      description: >-
+        Accept a lease that has run out or that a crashed host has not recorded, if the message has not been delivered
+        since.
+      schema: {type: boolean, default: true}
   requestBodies:
     Receipts:
       description: The receipts, unless the parameter has the only one. At most 256 KiB, with any Content-Type.
@@ -283,6 +345,10 @@ components:
         published: {type: string, format: date-time}
         last_failure: {type: string, description: Why the previous delivery failed.}
         priority: {type: integer, description: Absent for 0.}
+        first_delivered: {type: string, format: date-time, description: As far as the group's home knows.}
+        round: {type: integer, description: How often the message has been redriven. Absent for 0.}
+        producer_id: {type: string, description: "The id of an idempotent producer, of 64 bits."}
+        seq: {type: string, description: "That producer's sequence number, of 64 bits."}
     Header:
       type: object
       required: [name]
@@ -303,17 +369,25 @@ components:
         done: {type: boolean}
         already: {type: boolean, description: The message was finished before.}
         error: {$ref: "#/components/schemas/Problem"}
+        warning: {type: string, description: "Says what the host has shortened or left out: a delay or a hold."}
+        not_before: {type: string, format: date-time, description: The end of the delay of a release.}
+        lease_ms: {type: integer, description: "The group's lease, after an extend without a length."}
+    Class:
+      type: string
+      description: What the caller should do.
+      enum: [fatal, ask-again, retry, permanent, nothing-to-do, operator]
     Problem:
       type: object
-      required: [code, name, text, effect]
+      required: [code, name, text, effect, class]
       properties:
         code: {type: integer}
         name: {type: string}
         text: {type: string}
         effect: {type: string, enum: [none, maybe]}
+        class: {$ref: "#/components/schemas/Class"}
     Failure:
       type: object
-      required: [code, name, text, effect]
+      required: [code, name, text, effect, class]
       properties:
         code: {type: integer, description: "A number of the registry, which `tierq errors` prints."}
         name: {type: string, example: UNKNOWN_QUEUE}
@@ -322,5 +396,6 @@ components:
           type: string
           enum: [none, maybe, some]
           description: "none: nothing has changed. maybe: the outcome is unknown. some: see results."
+        class: {$ref: "#/components/schemas/Class"}
         retry_after_ms: {type: integer}
         results: {type: array, items: {$ref: "#/components/schemas/Result"}}

@@ -210,7 +210,8 @@ func (s *story) send(g *group, v verb, receipts []string, length time.Duration, 
 		return change(s, api.Release,
 			&pb.ReleaseRequest{Queue: q, Group: name, Receipts: receipts, DelayMs: ms(length), Hold: hold})
 	}
-	return change(s, api.Extend, &pb.ExtendRequest{Queue: q, Group: name, Receipts: receipts, LeaseMs: ms(length)})
+	return change(s, api.Extend,
+		&pb.ExtendRequest{Queue: q, Group: name, Receipts: receipts, LeaseMs: ms(length), EndNow: length == 0})
 }
 
 // settled enters a settle that the fleet has confirmed.

@@ -264,7 +264,9 @@ type Settle struct {
 	Reason    string
 	Lease     time.Duration
 	Patient   bool // of an ack: it may wait for others
-	// AcrossHomes and LiveLease are those of AckRequest.
+	// GroupLease makes an extend take the group's lease in place of Lease.
+	GroupLease bool
+	// AcrossHomes is that of the five requests, and LiveLease that of AckRequest.
 	AcrossHomes, LiveLease bool
 	// Forward makes the Server carry the settle to the home. A Backend ignores the field.
 	Forward bool
@@ -282,6 +284,10 @@ type SettleResult struct {
 	Err     error
 	// NotBefore is when a message that was released with a delay may come again.
 	NotBefore queue.Stamp
+	// Warning says what was shortened or left out.
+	Warning string
+	// Lease is the length that an extend has set.
+	Lease time.Duration
 }
 
 // Dead selects dead letters of a group: the named ones, or those from From on that the filters let through.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
@@ -21,19 +21,14 @@ func TestConsumeSettleRefusesBadDurations(t *testing.T) {
 func testConsumeSettleRefusesBadDurations(t *testing.T) {
 	stream := consume(t, newShelf(0), 8)
 	const wraps = 18_446_744_073_710
-	for i, settle := range []*tierqv1.ConsumeSettle{
-		{Kind: "nack", DelayMs: proto.Uint64(wraps), Receipts: []string{"r"}},
-		{Kind: "extend", LeaseMs: wraps, Receipts: []string{"r"}},
-	} {
-		settle.Id = uint64(i + 1)
-		limit := map[string]string{"nack": "31536000000", "extend": "43200000"}[settle.Kind]
-		require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: settle}}))
-		resp, err := stream.Receive()
-		require.NoError(t, err)
-		require.Equal(t, settle.Id, resp.GetSettled().GetId())
-		require.Equal(t, "INVALID_ARGUMENT", resp.GetSettled().GetResults()[0].GetName())
-		require.Contains(t, resp.GetSettled().GetResults()[0].GetText(), "_ms: 18446744073710, at most "+limit)
-	}
+	require.Greater(t, *settleDelay(wraps), 365*24*time.Hour, "the partition cuts a delay")
+	settle := &tierqv1.ConsumeSettle{Id: 1, Kind: "extend", LeaseMs: wraps, Receipts: []string{"r"}}
+	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: settle}}))
+	resp, err := stream.Receive()
+	require.NoError(t, err)
+	require.Equal(t, settle.Id, resp.GetSettled().GetId())
+	require.Equal(t, "INVALID_ARGUMENT", resp.GetSettled().GetResults()[0].GetName())
+	require.Contains(t, resp.GetSettled().GetResults()[0].GetText(), "_ms: 18446744073710, at most 43200000")
 	require.NoError(t, errors.Join(stream.CloseRequest(), stream.CloseResponse()))
 }
 

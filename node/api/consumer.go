@@ -27,6 +27,7 @@ type consumer struct {
 	receive  Receive
 	forward  bool
 	acks     ackBatcher // of a forwarded stream
+	across   ackBatcher // the same, for acks across homes
 	answers  answerWatch
 	window   int
 	windowB  int
@@ -468,7 +469,7 @@ func refuseSettle(e *code.Error, receipts int) []*tierqv1.SettleResult {
 	results := make([]*tierqv1.SettleResult, receipts)
 	for i := range results {
 		if results[i] = refusal.SettleResult(e); i > 0 && e.Code == code.InvalidArgument {
-			results[i].Text = ""
+			results[i].Text, results[i].Class = "", ""
 		}
 	}
 	return results
@@ -498,14 +499,18 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 	if !ok {
 		return nil, code.New(code.InvalidArgument, "settle.kind: use ack, nack, release, reject or extend")
 	}
-	if err := errors.Join(withinLease("settle.lease_ms", m.GetLeaseMs()), withinDelay("settle.delay_ms", m.GetDelayMs())); err != nil {
-		return nil, err
+	r := Settle{
+		Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group,
+		Receipts: m.GetReceipts(), Reason: m.GetReason(), Patient: m.GetPatient() && !hurry,
 	}
-	r := Settle{Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: m.GetReceipts(), Reason: m.GetReason(), Lease: time.Duration(m.GetLeaseMs()) * time.Millisecond, Patient: m.GetPatient() && !hurry}
 	r.Forward, r.AcrossHomes, r.LiveLease = c.forward, m.GetAcrossHomes(), m.GetLiveLease()
 	if m.DelayMs != nil {
-		d := time.Duration(m.GetDelayMs()) * time.Millisecond
-		r.Delay = &d
+		r.Delay = settleDelay(m.GetDelayMs())
+	}
+	if kind == SettleExtend {
+		if err := r.readExtend("settle.lease_ms", m.GetLeaseMs(), m.GetEndNow()); err != nil {
+			return nil, err
+		}
 	}
 	if kind == SettleRelease {
 		if err := r.readRelease(m); err != nil {
@@ -524,13 +529,14 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 		}
 		return resp.Msg.GetResults(), nil
 	}
-	valid := r.Reason == "" && len(r.Receipts) > 0 && len(r.Receipts) <= maxSettle // so that the batch is not refused
-	// A batch is sent with the options of its first ack.
-	plain := !r.AcrossHomes && !r.LiveLease
-	if kind == SettleAck && r.Patient && plain && valid && c.batches() {
-		return c.acks.ack(r.Receipts, send)
+	valid := len(r.Receipts) > 0 && len(r.Receipts) <= maxSettle // so that the batch is not refused
+	switch {
+	case kind != SettleAck || !r.Patient || r.LiveLease || !valid || !c.batches():
+		return send(r.Receipts)
+	case r.AcrossHomes: // A batch is sent with the options of its first ack.
+		return c.across.ack(r.Receipts, send)
 	}
-	return send(r.Receipts)
+	return c.acks.ack(r.Receipts, send)
 }
 
 // release gives back what never left, without counting. After a clean close the same goes for what the consumer did not

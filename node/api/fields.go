@@ -55,6 +55,7 @@ func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
 	switch {
 	case f.Kind() != protoreflect.StringKind:
 	case f.Name() == "receipts": // A bad receipt has a result of its own, which does not quote the receipt.
+	case f.Name() == "reason" && f.ContainingMessage().Fields().ByName("receipts") != nil: // A settle cuts it.
 	case f.FullName() == "tierq.v1.OutMessage.body_text": // It has the limits of a body.
 	case f.FullName() == "tierq.v1.ScheduleSpec.body_text":
 		l.Bytes = queue.MaxScheduleBytes

@@ -57,7 +57,11 @@ func proceduresOf(path string) map[string]*intake.Procedure {
 		case "PublishRequest":
 			p.Publish, p.Decode, p.Finish = true, decodeBatch, textToBodies
 		case "ConsumeRequest":
-			p.Identify = identifySettle
+			p.Identify, p.DecodeJSON = identifySettle, decodeExtendJSON
+		case "ExtendRequest":
+			p.DecodeJSON = decodeExtendJSON
+		case "NackRequest", "RejectRequest":
+			p.DecodeJSON = decodeReasonJSON
 		}
 		out[path+string(m.Name())] = p
 	}

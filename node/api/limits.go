@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -74,7 +73,7 @@ func (r *Settle) readRelease(m releaseRequest) error {
 	case r.Kind != SettleRelease && (r.Hold != "" || m.GetDelayMs() != 0):
 		return code.New(code.InvalidArgument, "delay_ms, hold: they cannot be combined with at_lease_end or leaving")
 	case m.GetDelayMs() != 0:
-		r.Delay = new(time.Duration(m.GetDelayMs()) * time.Millisecond)
+		r.Delay = settleDelay(m.GetDelayMs())
 	}
-	return withinDelay("delay_ms", m.GetDelayMs())
+	return nil
 }

@@ -100,17 +100,21 @@ func TestPlainPublishThatIsNotStoredIsNot2xx(t *testing.T) {
 	f := newPlainFront(t, &fakeBackend{publish: func(Publish) (PublishReply, error) { return reply, failure }})
 	reply = storedAs(queue.MessageResult{Code: code.QueueFull})
 	f.requireAnswer("q/messages", "x", http.StatusTooManyRequests,
-		`{"code":16392,"name":"QUEUE_FULL","effect":"none","text":"`+code.QueueFull.Info().Text+`"}`)
+		`{"code":16392,"name":"QUEUE_FULL","class":"retry",
+		"effect":"none","text":"`+code.QueueFull.Info().Text+`"}`)
 	failure = code.Maybe(code.QuorumLost, nil, "")
 	f.requireAnswer("q/messages", "x", http.StatusGatewayTimeout, `{"code":24577,"name":"QUORUM_LOST",
+		"class":"retry",
 		"effect":"maybe","text":"the outcome is unknown: repeat with the same dedup_id"}`)
 	failure = &code.Error{Code: code.NoLeader, Effect: code.EffectNone, Text: "wait", RetryAfterMs: 1200}
 	header := f.requireAnswer("q/messages", "x", http.StatusServiceUnavailable,
-		`{"code":24588,"name":"NO_LEADER","effect":"none","text":"wait","retry_after_ms":1200}`)
+		`{"code":24588,"name":"NO_LEADER","class":"retry",
+		"effect":"none","text":"wait","retry_after_ms":1200}`)
 	require.Equal(t, "2", header.Get("Retry-After"))
 	failure = errors.New("a secret")
 	f.requireAnswer("q/messages", "x", http.StatusInternalServerError,
-		`{"code":10,"name":"INTERNAL","effect":"maybe","text":"an internal fault: see the host's log"}`)
+		`{"code":10,"name":"INTERNAL","class":"operator",
+		"effect":"maybe","text":"an internal fault: see the host's log"}`)
 }
 
 // The server has no backend: none of these requests may reach one.
@@ -146,9 +150,12 @@ func TestPlainRefusesBadInputByName(t *testing.T) {
 		{"q/ack", `{"receipts":["a"],"receipts":["b"]}`, "and nothing else"},
 		{"q/ack", `{"receipt":["a"]}`, `unknown field \"receipt\"`},
 		{"q/ack", `{"receipts":[` + strings.Repeat(`"a",`, maxSettle) + `"a"]}`, "BATCH_TOO_LARGE"},
-		{"q/nack?receipt=a&delay=366d", "", `"delay, in ms: 31622400000, at most`},
-		{"q/reject?receipt=a&reason=%ff", "", "reason: not UTF-8"},
-		{"q/extend?receipt=a", "", "lease: say how long"},
+		{"q/nack?receipt=a&across_homes=perhaps", "", "across_homes: write true or false"},
+		{"q/reject?receipt=a&group=%ff", "", "group: not UTF-8"},
+		{"q/receive?partition=-1", "", "partition: write a whole number from 0 to 4294967295"},
+		{"q/messages?header.NAME[kind]=a", "x", "write header.kind=mail or header[kind]=mail"},
+		{"q/messages?header.kind=a&header[kind]=b", "x", "give it once"},
+		{"q/messages?header[kind=a", "x", "unknown parameter"},
 	}
 	for _, tc := range cases {
 		w := f.do(plainRequest(tc[0], tc[1]))
@@ -262,8 +269,10 @@ func TestPlainSettleIs2xxOnlyIfEveryReceiptIsDone(t *testing.T) {
 	}})
 	const (
 		done = `{"results":[{"done":true}]}`
-		late = `{"done":false,"error":{"code":35,"name":"UNKNOWN_DELIVERY","text":"late","effect":"none"}}`
-		lost = `{"done":false,"error":{"code":24577,"name":"QUORUM_LOST","text":"lost","effect":"maybe"}}`
+		late = `{"done":false,"error":{"code":35,"name":"UNKNOWN_DELIVERY","class":"nothing-to-do",
+		"text":"late","effect":"none"}}`
+		lost = `{"done":false,"error":{"code":24577,"name":"QUORUM_LOST","class":"retry",
+		"text":"lost","effect":"maybe"}}`
 	)
 	f.requireAnswer("q/nack?group=g&receipt=r&delay=2s&reason=no+mailbox", "", http.StatusOK, done)
 	require.Equal(t, []any{SettleNack, "g", 2 * time.Second, "no mailbox"},
@@ -277,11 +286,14 @@ func TestPlainSettleIs2xxOnlyIfEveryReceiptIsDone(t *testing.T) {
 	require.Equal(t, SettleAck, got.Kind)
 
 	f.requireAnswer("q/ack?receipt=late", "", http.StatusConflict,
-		`{"code":35,"name":"UNKNOWN_DELIVERY","text":"late","effect":"none","results":[`+late+`]}`)
+		`{"code":35,"name":"UNKNOWN_DELIVERY","class":"nothing-to-do",
+		"text":"late","effect":"none","results":[`+late+`]}`)
 	f.requireAnswer("q/ack", `{"receipts":["r","late"]}`, http.StatusConflict, `{"code":35,"name":"UNKNOWN_DELIVERY",
+		"class":"nothing-to-do",
 		"text":"1 of 2 receipts failed, see results: late","effect":"some","results":[{"done":true},`+late+`]}`)
 	f.requireAnswer("q/ack", `{"receipts":["late","lost"]}`, http.StatusGatewayTimeout, `{"code":24577,
-		"name":"QUORUM_LOST","text":"2 of 2 receipts failed, see results: lost","effect":"maybe",
+		"name":"QUORUM_LOST","class":"retry",
+		"text":"2 of 2 receipts failed, see results: lost","effect":"maybe",
 		"results":[`+late+`,`+lost+`]}`)
 	most := `{"receipts":[` + strings.Repeat(`"r",`, maxSettle-1) + `"r"]}`
 	require.Equal(t, http.StatusOK, f.do(plainRequest("q/ack", most)).Code)

@@ -283,6 +283,10 @@ func protoPublish(r PublishReply, asked *Publish) *tierqv1.PublishResponse {
 		}
 		if m.Code != code.OK {
 			p.Code, p.Name, p.Text = uint32(m.Code), m.Code.String(), m.Code.Info().Text
+			p.Class, p.Effect = m.Code.Info().Class.Label(), tierqv1.Effect_EFFECT_NONE
+			if m.Code == code.SeqExpired { // An earlier try may have stored it.
+				p.Effect = tierqv1.Effect_EFFECT_MAYBE
+			}
 		}
 		if m.Code == code.QueueFull && r.Full != "" {
 			p.Text, r.FullCommands = r.Full+r.FullCommands, ""

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -15,7 +16,7 @@ import (
 
 func (s groupService) Ack(ctx context.Context, req *connect.Request[tierqv1.AckRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	r := settleOf(SettleAck, req.Msg, req.Msg.Partition)
-	r.Patient, r.AcrossHomes, r.LiveLease = req.Msg.GetPatient(), req.Msg.GetAcrossHomes(), req.Msg.GetLiveLease()
+	r.Patient, r.LiveLease = req.Msg.GetPatient(), req.Msg.GetLiveLease()
 	return s.settle(ctx, r)
 }
 
@@ -24,11 +25,7 @@ func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.Nac
 	r := settleOf(SettleNack, m, m.Partition)
 	r.Reason = m.GetReason()
 	if m.DelayMs != nil {
-		if err := withinDelay("delay_ms", m.GetDelayMs()); err != nil {
-			return nil, err
-		}
-		d := time.Duration(m.GetDelayMs()) * time.Millisecond
-		r.Delay = &d
+		r.Delay = settleDelay(m.GetDelayMs())
 	}
 	return s.settle(ctx, r)
 }
@@ -57,22 +54,32 @@ func (s groupService) Reject(ctx context.Context, req *connect.Request[tierqv1.R
 }
 
 func (s groupService) Extend(ctx context.Context, req *connect.Request[tierqv1.ExtendRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
-	m := req.Msg
-	if err := withinLease("lease_ms", m.GetLeaseMs()); err != nil {
+	r := settleOf(SettleExtend, req.Msg, req.Msg.Partition)
+	if err := r.readExtend("lease_ms", req.Msg.GetLeaseMs(), req.Msg.GetEndNow()); err != nil {
 		return nil, err
 	}
-	r := settleOf(SettleExtend, m, m.Partition)
-	r.Lease = time.Duration(m.GetLeaseMs()) * time.Millisecond
 	return s.settle(ctx, r)
 }
 
-// withinDelay refuses a delay of a nack that no queue allows. The partition checks the queue's own limit.
-func withinDelay(field string, ms uint64) error {
-	if ms > queue.MaxDelayMsHard {
-		return code.New(code.InvalidArgument, "%s: %d, at most %d (365 days) are allowed",
-			field, ms, uint64(queue.MaxDelayMsHard))
+func (r *Settle) readExtend(field string, leaseMs uint64, endNow bool) error {
+	if endNow && leaseMs != 0 {
+		return code.New(code.InvalidArgument, "%s: it excludes end_now: give one of them", field)
 	}
-	return nil
+	r.Lease, r.GroupLease = time.Duration(leaseMs)*time.Millisecond, leaseMs == 0 && !endNow
+	return withinLease(field, leaseMs)
+}
+
+// settleDelay converts a delay without overflow. The partition cuts it to the queue's limit, and says so.
+func settleDelay(ms uint64) *time.Duration {
+	return new(time.Duration(min(ms, queue.MaxDelayMsHard+1)) * time.Millisecond)
+}
+
+// shortReason returns the whole characters in the first 255 bytes of a reason. It shares no memory with a longer one.
+func shortReason(reason string) string {
+	if len(reason) <= maxStringBytes {
+		return reason
+	}
+	return strings.Clone(strings.ToValidUTF8(reason[:maxStringBytes], ""))
 }
 
 // settleRequest is what the five settles have in common.
@@ -81,26 +88,25 @@ type settleRequest interface {
 	GetGroup() string
 	GetReceipts() []string
 	GetForward() bool
+	GetAcrossHomes() bool
 }
 
 func settleOf(kind SettleKind, m settleRequest, p Partition) Settle {
 	return Settle{
 		Kind: kind, Queue: m.GetQueue(), Partition: p, Group: m.GetGroup(), Receipts: m.GetReceipts(),
-		Forward: m.GetForward(),
+		Forward: m.GetForward(), AcrossHomes: m.GetAcrossHomes(),
 	}
 }
 
 // settle serves receipts of one partition only at its home, unless the call is to be forwarded. Receipts of several
 // partitions always go to their homes, because the client cannot tell them apart.
 func (s groupService) settle(ctx context.Context, r Settle) (*connect.Response[tierqv1.SettleResponse], error) {
-	r.Group, r.Forward = groupName(r.Group), s.forwards(r.Forward)
+	r.Group, r.Forward, r.Reason = groupName(r.Group), s.forwards(r.Forward), shortReason(r.Reason)
 	switch {
 	case len(r.Receipts) == 0:
 		return nil, code.New(code.BatchEmpty, "receipts: the batch is empty: send at least one receipt")
 	case len(r.Receipts) > maxSettle:
 		return nil, code.New(code.BatchTooLarge, "receipts: %d in one call, at most %d are allowed: split it", len(r.Receipts), maxSettle)
-	case len(r.Reason) > 255:
-		return nil, code.New(code.InvalidArgument, "reason: %d bytes, at most 255 are allowed", len(r.Reason))
 	}
 	if r.Partition == nil && s.router.Partitions(ctx, r.Queue) > 1 {
 		return route.Answer(s.settleInPartitions(ctx, r))
@@ -152,6 +158,7 @@ func (s groupService) settleHere(ctx context.Context, r Settle) (*tierqv1.Settle
 			s.onRefusal(code.Code(p.Code))
 		}
 		p.Address, p.Already, p.NotBeforeUnixMs = uint64(res.Address), res.Already, uint64(res.NotBefore)
+		p.Warning, p.LeaseMs = res.Warning, uint64(res.Lease.Milliseconds())
 		out.Results[i] = p
 	}
 	return out, nil
@@ -177,7 +184,8 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 			AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease})
 	case SettleNack:
 		m := &tierqv1.NackRequest{
-			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason}
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason,
+			AcrossHomes: r.AcrossHomes}
 		if r.Delay != nil {
 			m.DelayMs = new(uint64(r.Delay.Milliseconds()))
 		}
@@ -185,16 +193,18 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 	case SettleRelease, SettleUnseen, SettleLeave:
 		m := &tierqv1.ReleaseRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
-			AtLeaseEnd: r.Kind == SettleUnseen, Leaving: r.Consumer, Hold: r.Hold, Unsent: r.Unsent}
+			AtLeaseEnd: r.Kind == SettleUnseen, Leaving: r.Consumer, Hold: r.Hold, Unsent: r.Unsent,
+			AcrossHomes: r.AcrossHomes}
 		if r.Delay != nil {
 			m.DelayMs = uint64(r.Delay.Milliseconds())
 		}
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, m)
 	case SettleReject:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.RejectRequest{
-			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason})
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason,
+			AcrossHomes: r.AcrossHomes})
 	}
 	return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ExtendRequest{
 		Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
-		LeaseMs: uint64(r.Lease.Milliseconds())})
+		LeaseMs: uint64(r.Lease.Milliseconds()), EndNow: r.Lease == 0 && !r.GroupLease, AcrossHomes: r.AcrossHomes})
 }

@@ -120,6 +120,8 @@ type Settled struct {
 	Already bool
 	// Err is why nothing was changed (EffectNone), or that it is not known (EffectMaybe).
 	Err *code.Error
+	// Warning says what the host has shortened or left out in order to settle: a delay or a hold.
+	Warning string
 }
 
 // Ack finishes messages: nil means applied, and they are never delivered again (G5). The results are in the receipts'
@@ -146,7 +148,8 @@ func (c *Client) AckWith(ctx context.Context, queue, group string, o AckOptions,
 // Nack gives messages back and counts a failure. delay overrides the group's backoff; below 0 it does not. A nack of
 // unknown outcome is not repeated: the message comes again anyway, at the latest when its lease runs out.
 func (c *Client) Nack(ctx context.Context, queue, group string, delay time.Duration, reason string, receipts ...string) ([]Settled, error) {
-	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "nack", delay: delay, reason: reason}, receipts)
+	s := &settling{kind: "nack", delay: delay, reason: reasonOf(reason)}
+	return c.settle(ctx, homeOf(queue, group), nil, s, receipts)
 }
 
 // Release gives messages back without counting a failure. Like Nack it is not repeated when its outcome is unknown.
@@ -156,10 +159,11 @@ func (c *Client) Release(ctx context.Context, queue, group string, receipts ...s
 
 // Reject makes dead letters of messages now.
 func (c *Client) Reject(ctx context.Context, queue, group, reason string, receipts ...string) ([]Settled, error) {
-	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "reject", reason: reason}, receipts)
+	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "reject", reason: reasonOf(reason)}, receipts)
 }
 
-// Extend makes leases end lease from now. One of unknown outcome is repeated.
+// Extend makes leases end lease from now; 0 ends them at once, which counts an attempt. An extend
+// of unknown outcome is repeated.
 func (c *Client) Extend(ctx context.Context, queue, group string, lease time.Duration, receipts ...string) ([]Settled, error) {
 	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "extend", lease: lease}, receipts)
 }
@@ -173,7 +177,7 @@ type settling struct {
 	lease  time.Duration
 	// patient: of an ack by a stream whose answer nobody waits for
 	patient bool
-	ack     AckOptions
+	ack     AckOptions // AcrossHomes holds for every kind
 	// insists: of a release that is repeated like an ack
 	insists bool
 	// unsent: of a release of messages that no handler has seen
@@ -193,9 +197,6 @@ func (s *settling) delayMs() *uint64 {
 // settle makes the unary call; partition nil lets the host find the receipts' partitions. Receipts whose home moved while
 // the others were settled are taken to the new one: they are good there.
 func (c *Client) settle(ctx context.Context, to route, partition *uint32, s *settling, receipts []string) ([]Settled, error) {
-	if e := checkText("a reason", s.reason); e != nil {
-		return settleAll(receipts, e), e
-	}
 	out, err := c.settleUntilKnown(ctx, to, partition, s, receipts)
 	var moved []string
 	for _, r := range out {
@@ -226,14 +227,18 @@ func (c *Client) settleOnce(ctx context.Context, to route, partition *uint32, s 
 		return settle(ctx, c, to, receipts, s, ackStub, &tierqv1.AckRequest{Queue: q, Partition: partition, Group: g,
 			Receipts: receipts, AcrossHomes: s.ack.AcrossHomes, LiveLease: s.ack.LiveLease})
 	case "nack":
-		return settle(ctx, c, to, receipts, s, nackStub, &tierqv1.NackRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts, Reason: s.reason, DelayMs: s.delayMs()})
+		return settle(ctx, c, to, receipts, s, nackStub, &tierqv1.NackRequest{Queue: q, Partition: partition, Group: g,
+			Receipts: receipts, Reason: s.reason, DelayMs: s.delayMs(), AcrossHomes: s.ack.AcrossHomes})
 	case "release":
 		return settle(ctx, c, to, receipts, s, releaseStub, &tierqv1.ReleaseRequest{Queue: q, Partition: partition,
-			Group: g, Receipts: receipts, DelayMs: wireMillis(s.delay), Hold: string(s.hold), Unsent: s.unsent})
+			Group: g, Receipts: receipts, DelayMs: wireMillis(s.delay), Hold: string(s.hold), Unsent: s.unsent,
+			AcrossHomes: s.ack.AcrossHomes})
 	case "reject":
-		return settle(ctx, c, to, receipts, s, rejectStub, &tierqv1.RejectRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts, Reason: s.reason})
+		return settle(ctx, c, to, receipts, s, rejectStub, &tierqv1.RejectRequest{Queue: q, Partition: partition,
+			Group: g, Receipts: receipts, Reason: s.reason, AcrossHomes: s.ack.AcrossHomes})
 	}
-	return settle(ctx, c, to, receipts, s, extendStub, &tierqv1.ExtendRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts, LeaseMs: wireMillis(s.lease)})
+	return settle(ctx, c, to, receipts, s, extendStub, &tierqv1.ExtendRequest{Queue: q, Partition: partition, Group: g,
+		Receipts: receipts, LeaseMs: wireMillis(s.lease), EndNow: s.lease <= 0, AcrossHomes: s.ack.AcrossHomes})
 }
 
 func settle[Req any](ctx context.Context, c *Client, to route, receipts []string, s *settling, f stub[Req, tierqv1.SettleResponse], req *Req) ([]Settled, error) {
@@ -258,7 +263,7 @@ func (s *settling) read(receipts []string, results []*tierqv1.SettleResult, mayb
 	out := make([]Settled, len(receipts))
 	var first error
 	for i, r := range results {
-		out[i] = Settled{Receipt: receipts[i], Address: r.Address, Already: r.Already}
+		out[i] = Settled{Receipt: receipts[i], Address: r.Address, Already: r.Already, Warning: r.Warning}
 		if cd := code.Code(r.Code); cd != 0 && cd != code.OK {
 			out[i].Err = sticky((&tierqv1.ErrorDetail{Code: r.Code, Effect: r.Effect, Text: r.Text}).Err(), maybe)
 		} else {

@@ -60,9 +60,9 @@ func (e *Hold) settling() *settling {
 
 // ReleaseOptions change a release. The zero value is a plain Release.
 type ReleaseOptions struct {
-	// Delay is when the messages come again: up to the queue's MaxDelay, or 12 h if that is more.
+	// Delay is when the messages come again. It is cut to the queue's MaxDelay, or to 12 h if that is more.
 	Delay time.Duration
-	// Hold needs a Delay of at most MaxHold. A hold never ends a longer one, and ends with the group's home.
+	// Hold lasts for Delay, which is cut to MaxHold. A hold never ends a longer one, and ends with the group's home.
 	Hold Scope
 }
 
@@ -99,7 +99,7 @@ func (l *consumer) takeHeld(j *job, scope Scope) []*job {
 	})
 }
 
-// settleHold releases a message with a hold. If the host refuses the hold, the message is still delayed.
+// settleHold releases a message with a hold. If an older host refuses the hold, the message is still delayed.
 func (l *consumer) settleHold(ctx context.Context, j *job, s *settling) []Settled {
 	rs, _ := j.lane.settle(ctx, s, []string{j.Receipt})
 	if len(rs) != 1 || rs[0].Err == nil || rs[0].Err.Code != code.InvalidArgument {

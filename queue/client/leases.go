@@ -133,7 +133,7 @@ func (k *leases) extend(ctx context.Context, due map[leaseGroup][]*job) {
 		k.calls.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, g.lease/2)
 			defer cancel()
-			rs, _ := g.lane.settle(ctx, &settling{kind: "extend", lease: g.lease}, receiptsOf(js))
+			rs, _ := g.lane.settle(ctx, &settling{kind: "extend", lease: g.lease, ack: acrossHomes}, receiptsOf(js))
 			k.extended(js, rs)
 			k.look()
 		})

@@ -72,13 +72,16 @@ func outcomeOf(err error, interrupted bool) *settling {
 	return &settling{kind: "nack", delay: -1, reason: reasonOf(err.Error())}
 }
 
+// acrossHomes lets the work of a handler count after its home has crashed.
+var acrossHomes = AckOptions{AcrossHomes: true}
+
 // releasing is a release that is repeated while its outcome is unknown: a lease that ran out would cost an attempt.
 func releasing() *settling { return &settling{kind: "release", insists: true} }
 
-// reasonOf makes of what a handler says what a dead letter keeps: text, and not too long. Anything else would be refused, and the
-// message would come again only when its lease runs out.
+// reasonOf returns what a host keeps of a reason. Protobuf cannot carry a text that is not UTF-8, and an older host
+// refuses a longer one.
 func reasonOf(s string) string {
-	const maxReason = 200
+	const maxReason = 255
 	return strings.ToValidUTF8(s[:min(len(s), maxReason)], "")
 }
 
@@ -95,7 +98,11 @@ func (l *consumer) settle(j *job, s *settling) {
 	if s.hold != ScopeMessage {
 		settle = l.settleHold
 	}
+	s.ack = acrossHomes
 	rs := settle(ctx, j, s)
+	if len(rs) == 1 && rs[0].Warning != "" {
+		l.warn("the host has changed a delay or a hold", j, zap.String("change", rs[0].Warning))
+	}
 	held = append(held, l.takeHeld(j, s.hold)...)
 	l.giveBackNow(append(held, l.backlog.pass(j, false, l.c.opts.Clock.Now())...))
 	l.settled(s.kind, []*job{j}, rs)
@@ -104,8 +111,8 @@ func (l *consumer) settle(j *job, s *settling) {
 // surelyAllowed is the delay of a nack that every queue and every version of a host allows.
 const surelyAllowed = 12 * time.Hour
 
-// settleWithinLimit settles one message. It shortens a delay that the host refuses: first to the queue's longest
-// delay, and then to what an older host takes.
+// settleWithinLimit settles one message. It shortens a delay that an older host refuses: first to the queue's longest
+// delay, and then to what every host takes.
 func (l *consumer) settleWithinLimit(ctx context.Context, j *job, s *settling) []Settled {
 	try := func(delay time.Duration) (rs []Settled, tooLong bool) {
 		one := *s

@@ -15,7 +15,6 @@ import (
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
-	"github.com/tierq/tierq/queue/code"
 )
 
 func TestLongNackAfter(t *testing.T) { fleettest.Run(t, testLongNackAfter) }
@@ -44,7 +43,8 @@ func testLongNackAfter(t *testing.T) {
 			if c.asked == c.want {
 				require.Empty(t, warnings.All())
 			} else {
-				require.Len(t, warnings.FilterField(zap.Stringer("delay", c.want)).All(), 1)
+				require.Len(t, warnings.All(), 1)
+				require.Contains(t, warnings.All()[0].ContextMap()["change"], "the delay was cut to")
 			}
 
 			h.Advance(c.want - 10*time.Minute)
@@ -55,9 +55,9 @@ func testLongNackAfter(t *testing.T) {
 			require.Len(t, ds, 1)
 			require.EqualValues(t, 2, ds[0].Attempt)
 
-			_, err = h.Client.Nack(t.Context(), name, "g", 31*day, "", ds[0].Receipt)
-			requireCode(t, err, code.InvalidArgument, code.EffectNone)
-			require.ErrorContains(t, err, "--max-delay")
+			rs, err := h.Client.Nack(t.Context(), name, "g", 31*day, "", ds[0].Receipt)
+			require.NoError(t, err)
+			require.Contains(t, rs[0].Warning, "--max-delay")
 		})
 	}
 }

@@ -183,7 +183,7 @@ func (s *session) settle(ctx context.Context, how *settling, receipts []string) 
 		delete(s.pending, id)
 	}()
 	m := &tierqv1.ConsumeSettle{Id: id, Kind: how.kind, Receipts: receipts, DelayMs: how.delayMs(), Reason: how.reason, LeaseMs: wireMillis(how.lease), Patient: how.patient}
-	m.Hold, m.Unsent = string(how.hold), how.unsent
+	m.Hold, m.Unsent, m.AcrossHomes = string(how.hold), how.unsent, how.ack.AcrossHomes
 	if !s.send(ctx, &tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: m}}) {
 		return nil, false
 	}

@@ -1,7 +1,6 @@
 package code
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -190,9 +189,6 @@ func TestErrorsPage(t *testing.T) {
 	require.Equal(t, page, string(got), "run `make docs`")
 }
 
-// printedNames are the classes that `tierq errors` and the page call by another name than Go does.
-var printedNames = map[Class]string{ClassRenegotiate: "ask-again", ClassTransient: "retry", ClassNoop: "nothing-to-do"}
-
 func errorsPage() string {
 	var b strings.Builder
 	b.WriteString(`# Errors
@@ -233,7 +229,7 @@ code except INTERNAL is returned as DEADLINE_EXCEEDED and 504. See
 		b.WriteString("| code | name | class | gRPC | HTTP | text |\n|---|---|---|---|---|---|\n")
 		for _, i := range All() {
 			if i.Code >= s.first && i.Code <= s.last {
-				class, text := cmp.Or(printedNames[i.Class], classNames[i.Class]), strings.ReplaceAll(i.Text, "|", `\|`)
+				class, text := i.Class.Label(), strings.ReplaceAll(i.Text, "|", `\|`)
 				fmt.Fprintf(&b, "| 0x%04x | %s | %s | %s | %s |\n", uint16(i.Code), i.Name, class, statusCells(i), text)
 			}
 		}

@@ -16,6 +16,14 @@ const (
 	ClassWarning                  // beside an OK
 )
 
+var classLabels = map[Class]string{
+	ClassOK: "ok", ClassFatal: "fatal", ClassRenegotiate: "ask-again", ClassTransient: "retry",
+	ClassPermanent: "permanent", ClassNoop: "nothing-to-do", ClassOperator: "operator", ClassWarning: "warning",
+}
+
+// Label returns the name that the class has in the API and in the manual, such as "ask-again".
+func (c Class) Label() string { return classLabels[c] }
+
 // Info is what the registry knows about a code.
 type Info struct {
 	Code  Code

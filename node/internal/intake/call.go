@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/internal/shape"
@@ -28,6 +29,8 @@ type Procedure struct {
 	RefuseDropped func(proto.Message, *shape.Dropped) *code.Error
 	// Decode, if set, replaces the decoder of the wire format. msg must not refer to data afterwards.
 	Decode func(o proto.UnmarshalOptions, data []byte, msg proto.Message) error
+	// DecodeJSON does the same for JSON.
+	DecodeJSON func(o protojson.UnmarshalOptions, data []byte, msg proto.Message) error
 	// Finish, if set, may change or refuse a decoded message.
 	Finish func(proto.Message) error
 	// Identify, if set, is called in place of the decoder for a message with too many elements. It copies into msg

@@ -67,6 +67,8 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 	}
 	h.built = size.Built
 	switch o := (proto.UnmarshalOptions{DiscardUnknown: size.Unknown > maxUnknownBytes}); {
+	case c.format.json && p.DecodeJSON != nil:
+		err = p.DecodeJSON(protojson.UnmarshalOptions{DiscardUnknown: true}, data, msg)
 	case c.format.json:
 		err = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, msg)
 	case p.Decode != nil && size.Unknown == 0:

@@ -8,7 +8,6 @@ import (
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
-	"github.com/tierq/tierq/queue/home"
 )
 
 // checkDue refuses a publish with a message that would be due later than the queue allows.
@@ -35,19 +34,6 @@ func (p *Partition) checkDue(o *queue.QueueOptions, pub *queue.Publish, delays [
 		}
 	}
 	return nil
-}
-
-// checkNackDelay refuses a delay of a nack that is longer than the queue allows. nil stands for the group's backoff.
-func (p *Partition) checkNackDelay(delay *time.Duration) error {
-	if delay == nil {
-		return nil
-	}
-	asked, limit := uint64(delay.Milliseconds()), uint64(home.LongestNackDelay(p.reader.Meta().Options).Milliseconds())
-	if asked <= limit {
-		return nil
-	}
-	return code.New(code.InvalidArgument, "delay_ms: %d (%s), and this queue allows %d ms (%s): shorten the delay%s",
-		asked, span(asked), limit, span(limit), p.orAllow(&queue.QueueOptions{}, asked))
 }
 
 func tooLate(o *queue.QueueOptions, waitMs uint64) bool {

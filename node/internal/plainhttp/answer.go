@@ -26,6 +26,7 @@ type problem struct {
 	Name   string `json:"name"`
 	Text   string `json:"text"`
 	Effect string `json:"effect"`
+	Class  string `json:"class"`
 }
 
 // failure is an answer whose status is not 2xx.
@@ -47,7 +48,10 @@ var parameterNames = strings.NewReplacer(
 func failureOf(e *code.Error) *failure {
 	text := parameterNames.Replace(refusal.Sentence(e))
 	f := &failure{
-		problem:      problem{Code: uint16(e.Code), Name: e.Code.String(), Text: text, Effect: effectNone},
+		problem: problem{
+			Code: uint16(e.Code), Name: e.Code.String(), Text: text, Effect: effectNone,
+			Class: e.Code.Info().Class.Label(),
+		},
 		RetryAfterMs: e.RetryAfterMs, status: statusOf(e),
 	}
 	if e.Effect == code.EffectMaybe {
@@ -101,7 +105,7 @@ func write(w http.ResponseWriter, status int, contentType string, body []byte) (
 func statusOf(e *code.Error) int {
 	switch {
 	case e.Effect == code.EffectMaybe:
-	case code.Is(e, code.StaleOwner, code.StaleGeneration, code.UnknownDelivery):
+	case code.Is(e, code.StaleOwner, code.StaleGeneration, code.UnknownDelivery, code.Skipped):
 		return http.StatusConflict
 	case code.Is(e, code.ClockSkew, code.StaleLeader, code.LeaseExpired):
 		return http.StatusServiceUnavailable

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// headerParameter stands for every parameter that begins with headerPrefix.
+	// headerParameter stands for every parameter that names a header.
 	headerPrefix    = "header."
 	headerParameter = headerPrefix + "NAME"
 	// maxHeaders is the limit of a message in tierq.v1.
@@ -22,19 +22,36 @@ const (
 	maxTracestateMembers = 32
 )
 
-// headers returns a message's headers from the parameters header.NAME, ordered by name.
+// headerName returns the NAME of a parameter header.NAME, or of header[NAME], which generated clients send.
+func headerName(parameter string) (name string, isHeader bool) {
+	if name, ok := strings.CutPrefix(parameter, "header["); ok {
+		return strings.CutSuffix(name, "]")
+	}
+	return strings.CutPrefix(parameter, headerPrefix)
+}
+
+// headers returns a message's headers from the parameters, ordered by name.
 func (q *query) headers() (out []*tierqv1.Header) {
+	values := map[string][]byte{}
 	for _, parameter := range slices.Sorted(maps.Keys(q.values)) {
-		name, isHeader := strings.CutPrefix(parameter, headerPrefix)
-		if !isHeader {
+		name, isHeader := headerName(parameter)
+		switch _, twice := values[name]; {
+		case !isHeader:
 			continue
-		}
-		if name == "" {
+		case name == "":
 			q.refuse("%s: the name is missing: write header.kind=mail for the header kind", headerParameter)
+		case strings.HasPrefix(parameter, headerParameter+"["):
+			q.refuse("%.64q: NAME stands for the header's name: write header.kind=mail or header[kind]=mail, or "+
+				"generate the client again", parameter)
+		case twice:
+			q.refuse("header %.64q: given as header.NAME and as header[NAME]: give it once", name)
 		}
 		q.checkText("the NAME of "+headerParameter, name)
-		if value := q.bytes(parameter); len(value) > 0 {
-			out = append(out, &tierqv1.Header{Name: name, Value: value})
+		values[name] = q.bytes(parameter)
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if len(values[name]) > 0 {
+			out = append(out, &tierqv1.Header{Name: name, Value: values[name]})
 		}
 	}
 	if len(out) > maxHeaders {

@@ -63,8 +63,9 @@ func TestOpenAPIEqualsTheRoutes(t *testing.T) {
 			in := spec{root, p}.at("in").value
 			parameters[in] = append(parameters[in], spec{root, p}.at("name").value.(string))
 		}
-		want := map[any][]string{"path": {"queue"}, "query": route.parameters}
+		want := map[any][]string{"path": {"queue"}, "query": slices.Clone(route.parameters)}
 		if name == "messages" {
+			want["query"][slices.Index(route.parameters, headerParameter)] = "header"
 			want["header"] = []string{"traceparent", "tracestate"}
 		}
 		require.Equal(t, want, parameters, name)
@@ -109,10 +110,10 @@ func requireProperties(t *testing.T, of reflect.Type, schema spec) {
 		if name == "" {
 			continue
 		}
-		if names = append(names, name); option != "omitempty" {
+		if names = append(names, name); !strings.Contains(option, "omitempty") {
 			required = append(required, name)
 		}
-		if option == "string" {
+		if strings.Contains(option, "string") {
 			f.Type = reflect.TypeFor[string]()
 		}
 		requireSchema(t, f.Type, schema.at("properties", name))

@@ -31,7 +31,7 @@ func parseQuery(raw string, known []string) (q query) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.values)) {
 		listedAs := name
-		if strings.HasPrefix(name, headerPrefix) {
+		if _, isHeader := headerName(name); isHeader {
 			listedAs = headerParameter
 		}
 		switch {
@@ -77,6 +77,34 @@ func (q *query) count(name string) uint32 {
 		q.refuse("%s: write a whole number from 1 on, such as 10", name)
 	}
 	return uint32(n)
+}
+
+// number returns a number of so many bits, and 0 if the parameter is absent.
+func (q *query) number(name string, bits int) uint64 {
+	text := q.values.Get(name)
+	n, err := strconv.ParseUint(text, 10, bits)
+	if text != "" && err != nil {
+		q.refuse("%s: write a whole number from 0 to %d", name, uint64(math.MaxUint64)>>(64-bits))
+	}
+	return n
+}
+
+// partition returns nil if the parameter is absent.
+func (q *query) partition() *uint32 {
+	if q.values.Get("partition") == "" {
+		return nil
+	}
+	return new(uint32(q.number("partition", 32)))
+}
+
+// flag returns false if the parameter is absent.
+func (q *query) flag(name string) bool {
+	text := q.values.Get(name)
+	on, err := strconv.ParseBool(text)
+	if text != "" && err != nil {
+		q.refuse("%s: write true or false", name)
+	}
+	return on
 }
 
 func (q *query) priority() uint32 {

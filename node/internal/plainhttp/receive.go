@@ -49,6 +49,11 @@ type message struct {
 	Published   string   `json:"published"`
 	LastFailure string   `json:"last_failure,omitempty"`
 	Priority    uint32   `json:"priority,omitempty"`
+
+	FirstDelivered string `json:"first_delivered,omitempty"`
+	Round          uint32 `json:"round,omitempty"`
+	ProducerID     uint64 `json:"producer_id,omitempty,string"`
+	Seq            uint64 `json:"seq,omitempty,string"`
 }
 
 type header struct {
@@ -62,6 +67,8 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	req := &tierqv1.ReceiveRequest{
 		Queue: c.queue, Group: q.text("group"), MaxMessages: q.count("max"), WaitMs: q.shortMillis("wait"),
 		LeaseMs: q.millis("lease"), Consumer: q.text("consumer"), Forward: true,
+		MaxBytes: uint32(q.number("max_bytes", 32)), Partition: q.partition(), MinIndex: q.number("min_index", 64),
+		OnePerKey: q.flag("one_per_key"), KeepTurn: q.flag("keep_turn"),
 	}
 	if req.GetLeaseMs() == 0 {
 		req.LeaseMs = nil // As for `tierq receive`, 0 means the group's lease.
@@ -88,7 +95,11 @@ func messageOf(m *tierqv1.Message) message {
 	out := message{
 		Receipt: m.GetReceipt(), Partition: m.GetPartition(), Address: m.GetAddress(), Attempt: m.GetAttempt(),
 		LeaseMs: uint32(m.GetLeaseMs()), LastFailure: m.GetLastFailure(), Priority: m.GetPriority(),
-		Published: time.UnixMilli(int64(m.GetPublishedUnixMs())).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
+		Published: timeText(m.GetPublishedUnixMs()), Round: m.GetRound(),
+		ProducerID: m.GetProducerId(), Seq: m.GetSeq(),
+	}
+	if at := m.GetFirstDeliveredUnixMs(); at != 0 {
+		out.FirstDelivered = timeText(at)
 	}
 	out.Body, out.BodyBase64 = textOrBytes(m.GetBody())
 	if len(m.GetKey()) > 0 {
@@ -100,6 +111,10 @@ func messageOf(m *tierqv1.Message) message {
 		out.Headers = append(out.Headers, h)
 	}
 	return out
+}
+
+func timeText(unixMs uint64) string {
+	return time.UnixMilli(int64(unixMs)).UTC().Format("2006-01-02T15:04:05.000Z07:00")
 }
 
 func textOrBytes(data []byte) (*string, []byte) {

@@ -16,9 +16,11 @@ type route struct {
 	procedure  string
 	parameters []string
 	body       *intake.Procedure
-	// serve writes the answer, or returns the failure to write.
-	serve func(context.Context, *call, http.ResponseWriter) *failure
+	serve      handler
 }
+
+// handler writes the answer, or returns the failure to write.
+type handler func(context.Context, *call, http.ResponseWriter) *failure
 
 var routes = map[string]*route{
 	"messages": {
@@ -26,25 +28,22 @@ var routes = map[string]*route{
 		[]string{"key", "delay", "ttl", "dedup_id", "due", "priority", headerParameter}, messageBody, publish,
 	},
 	"receive": {
-		tierqv1connect.GroupServiceReceiveProcedure, []string{"group", "max", "wait", "lease", "consumer"},
-		noBody, receive,
+		tierqv1connect.GroupServiceReceiveProcedure, []string{
+			"group", "max", "wait", "lease", "consumer", "max_bytes", "partition", "min_index", "one_per_key",
+			"keep_turn",
+		}, noBody, receive,
 	},
-	"ack": {
-		tierqv1connect.GroupServiceAckProcedure, []string{"group", "receipt"}, receiptsBody, ack,
-	},
-	"nack": {
-		tierqv1connect.GroupServiceNackProcedure, []string{"group", "receipt", "delay", "reason"}, receiptsBody, nack,
-	},
-	"release": {
-		tierqv1connect.GroupServiceReleaseProcedure, []string{"group", "receipt", "delay", "hold"},
-		receiptsBody, release,
-	},
-	"reject": {
-		tierqv1connect.GroupServiceRejectProcedure, []string{"group", "receipt", "reason"}, receiptsBody, reject,
-	},
-	"extend": {
-		tierqv1connect.GroupServiceExtendProcedure, []string{"group", "receipt", "lease"}, receiptsBody, extend,
-	},
+	"ack":  settleRoute(tierqv1connect.GroupServiceAckProcedure, ack, "live_lease", "patient"),
+	"nack": settleRoute(tierqv1connect.GroupServiceNackProcedure, nack, "delay", "reason"),
+	"release": settleRoute(tierqv1connect.GroupServiceReleaseProcedure, release,
+		"delay", "hold", "leaving", "partition", "unsent", "at_lease_end"),
+	"reject": settleRoute(tierqv1connect.GroupServiceRejectProcedure, reject, "reason"),
+	"extend": settleRoute(tierqv1connect.GroupServiceExtendProcedure, extend, "lease"),
+}
+
+func settleRoute(procedure string, serve handler, own ...string) *route {
+	parameters := slices.Concat([]string{"group", "receipt"}, own, []string{"across_homes"})
+	return &route{procedure, parameters, receiptsBody, serve}
 }
 
 func routeNames() string { return strings.Join(slices.Sorted(maps.Keys(routes)), ", ") }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -55,10 +56,11 @@ func decodeReceipts(data []byte, msg proto.Message) error {
 			return code.New(code.InvalidArgument, "body: unknown field %.64q: send %s", name, receiptsForm)
 		}
 	}
+	release, _ := msg.(*tierqv1.ReleaseRequest)
 	switch receipts := body["receipts"]; {
 	case len(receipts) > 0 && list.Len() > 0:
 		return code.New(code.InvalidArgument, "receipt: the body has receipts too: use the parameter or the body")
-	case len(receipts) == 0 && list.Len() == 0:
+	case len(receipts) == 0 && list.Len() == 0 && release.GetLeaving() == "":
 		return code.New(code.BatchEmpty, "receipt: say which, as ?receipt=RECEIPT or as the body %s", receiptsForm)
 	default:
 		for _, receipt := range receipts {
@@ -75,10 +77,19 @@ func (q *query) receipts() []string {
 	return nil
 }
 
+// acrossHomes is on unless the caller turns it off.
+func (q *query) acrossHomes() bool {
+	return q.values.Get("across_homes") == "" || q.flag("across_homes")
+}
+
+// reason is never refused, because that would leave its message leased.
+func (q *query) reason() string { return strings.ToValidUTF8(q.values.Get("reason"), "\uFFFD") }
+
 func ack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Ack, &tierqv1.AckRequest{
-		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true,
+		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
+		LiveLease: q.flag("live_lease"), Patient: q.flag("patient"),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -86,8 +97,8 @@ func ack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 func nack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Nack, &tierqv1.NackRequest{
-		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true,
-		DelayMs: q.millis("delay"), Reason: q.text("reason"),
+		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
+		DelayMs: q.millis("delay"), Reason: q.reason(),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -95,8 +106,9 @@ func nack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 func release(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Release, &tierqv1.ReleaseRequest{
-		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true,
-		DelayMs: orZero(q.millis("delay")), Hold: q.text("hold"),
+		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
+		DelayMs: orZero(q.millis("delay")), Hold: q.text("hold"), Leaving: q.text("leaving"),
+		Partition: q.partition(), Unsent: q.flag("unsent"), AtLeaseEnd: q.flag("at_lease_end"),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -104,7 +116,8 @@ func release(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 func reject(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Reject, &tierqv1.RejectRequest{
-		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, Reason: q.text("reason"),
+		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
+		Reason: q.reason(),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -112,12 +125,15 @@ func reject(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 func extend(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	lease := q.millis("lease")
-	if lease == nil {
-		q.refuse("lease: say how long from now, such as lease=30s")
-	}
 	resp, failed := invoke(ctx, c, c.Groups.Extend, &tierqv1.ExtendRequest{
-		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, LeaseMs: orZero(lease),
+		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
+		LeaseMs: orZero(lease), EndNow: lease != nil && *lease == 0,
 	})
+	if lease != nil { // The caller knows it.
+		for _, r := range resp.GetResults() {
+			r.LeaseMs = 0
+		}
+	}
 	return answerSettle(w, resp, failed)
 }
 
@@ -127,9 +143,20 @@ type settledAll struct {
 
 // result is the outcome of one receipt.
 type result struct {
-	Done    bool     `json:"done"`
-	Already bool     `json:"already,omitempty"`
-	Error   *problem `json:"error,omitempty"`
+	Done      bool     `json:"done"`
+	Already   bool     `json:"already,omitempty"`
+	Error     *problem `json:"error,omitempty"`
+	Warning   string   `json:"warning,omitempty"`
+	NotBefore string   `json:"not_before,omitempty"`
+	LeaseMs   uint32   `json:"lease_ms,omitempty"`
+}
+
+func resultOf(r *tierqv1.SettleResult) result {
+	out := result{Done: r.GetCode() == 0, Already: r.GetAlready(), Warning: r.GetWarning()}
+	if out.LeaseMs = uint32(r.GetLeaseMs()); r.GetNotBeforeUnixMs() != 0 {
+		out.NotBefore = timeText(r.GetNotBeforeUnixMs())
+	}
+	return out
 }
 
 // answerSettle fails if any receipt failed. The failure is that of the receipt that most needs a repeat.
@@ -139,8 +166,7 @@ func answerSettle(w http.ResponseWriter, resp *tierqv1.SettleResponse, failed *f
 	}
 	results, done := make([]result, len(resp.GetResults())), 0
 	for i, r := range resp.GetResults() {
-		if r.GetCode() == 0 {
-			results[i] = result{Done: true, Already: r.GetAlready()}
+		if results[i] = resultOf(r); results[i].Done {
 			done++
 			continue
 		}

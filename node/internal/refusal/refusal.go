@@ -39,6 +39,7 @@ func Detail(e *code.Error) *tierqv1.ErrorDetail {
 		Code: uint32(e.Code), Name: e.Code.String(), Effect: effect(e.Effect), Text: Sentence(e),
 		HomeHost: e.HomeHost, HomeApi: e.HomeAPI, Epoch: e.Epoch,
 		LeaderHost: e.LeaderHost, LeaderApi: e.LeaderAPI, RetryAfterMs: e.RetryAfterMs,
+		Class: e.Code.Info().Class.Label(),
 	}
 }
 
@@ -65,5 +66,7 @@ func DetailOf(err error) *tierqv1.ErrorDetail {
 // SettleResult is the answer for one receipt that was refused.
 func SettleResult(e *code.Error) *tierqv1.SettleResult {
 	return &tierqv1.SettleResult{
-		Code: uint32(e.Code), Name: e.Code.String(), Text: Sentence(e), Effect: effect(e.Effect)}
+		Code: uint32(e.Code), Name: e.Code.String(), Text: Sentence(e), Effect: effect(e.Effect),
+		Class: e.Code.Info().Class.Label(),
+	}
 }

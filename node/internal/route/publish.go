@@ -109,7 +109,10 @@ func joinPublish(parts []*publishPart, n int) (*tierqv1.PublishResponse, error) 
 				failed, unknown = p.err, maybe
 			}
 			for _, i := range p.places {
-				out.Results[i] = &tierqv1.PublishResult{Code: e.GetCode(), Name: e.GetName(), Text: e.GetText(), Partition: p.request.GetPartition()}
+				out.Results[i] = &tierqv1.PublishResult{
+					Code: e.GetCode(), Name: e.GetName(), Text: e.GetText(), Partition: p.request.GetPartition(),
+					Class: code.Code(e.GetCode()).Info().Class.Label(), Effect: e.GetEffect(),
+				}
 			}
 			continue
 		}

@@ -49,7 +49,7 @@ func (c *call) hideEarly(ctx context.Context, q target, early []incoming, now qu
 		failed := func(r *tierqv1.SettleResult) bool { return r.GetCode() != 0 }
 		return err == nil && !slices.ContainsFunc(resp.GetResults(), failed)
 	}
-	extend := &tierqv1.ExtendRequest{Queue: q.Name, Receipts: receipts, Forward: true, LeaseMs: ms}
+	extend := &tierqv1.ExtendRequest{Queue: q.Name, Receipts: receipts, Forward: true, LeaseMs: ms, EndNow: ms == 0}
 	release := &tierqv1.ReleaseRequest{Queue: q.Name, Receipts: receipts, Forward: true, AtLeaseEnd: true}
 	if !done(once(ctx, c.Services.Groups.Extend, extend)) || !done(once(ctx, c.Services.Groups.Release, release)) {
 		c.giveBack(ctx, q, early)

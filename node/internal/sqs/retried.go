@@ -108,6 +108,7 @@ func (c *call) receivedBefore(ctx context.Context, q target) []incoming {
 		return nil
 	}
 	m := &tierqv1.ExtendRequest{Queue: q.Name, LeaseMs: messages[0].GetLeaseMs(), Forward: true}
+	m.EndNow = m.LeaseMs == 0
 	for _, one := range messages {
 		m.Receipts = append(m.Receipts, one.GetReceipt())
 	}

@@ -285,9 +285,12 @@ type ErrorDetail struct {
 	HomeApi  string `protobuf:"bytes,6,opt,name=home_api,json=homeApi,proto3" json:"home_api,omitempty"`
 	Epoch    uint64 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The partition's leader, if the client should go there.
-	LeaderHost    uint64 `protobuf:"varint,8,opt,name=leader_host,json=leaderHost,proto3" json:"leader_host,omitempty"`
-	LeaderApi     string `protobuf:"bytes,9,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
-	RetryAfterMs  uint32 `protobuf:"varint,10,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	LeaderHost   uint64 `protobuf:"varint,8,opt,name=leader_host,json=leaderHost,proto3" json:"leader_host,omitempty"`
+	LeaderApi    string `protobuf:"bytes,9,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
+	RetryAfterMs uint32 `protobuf:"varint,10,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	// What a client should do: fatal, ask-again, retry, permanent, nothing-to-do or operator (see
+	// docs/reference/errors.md).
+	Class         string `protobuf:"bytes,11,opt,name=class,proto3" json:"class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -390,6 +393,13 @@ func (x *ErrorDetail) GetRetryAfterMs() uint32 {
 		return x.RetryAfterMs
 	}
 	return 0
+}
+
+func (x *ErrorDetail) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
 }
 
 type QueueOptions struct {
@@ -1884,7 +1894,11 @@ type PublishResult struct {
 	Partition uint32 `protobuf:"varint,6,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The priority from the request, returned to show that the host supports priorities. A duplicate keeps the priority
 	// of its first copy.
-	Priority      uint32 `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
+	Priority uint32 `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
+	// As in ErrorDetail, if the message was refused.
+	Class string `protobuf:"bytes,8,opt,name=class,proto3" json:"class,omitempty"`
+	// Whether a refused message may have been stored.
+	Effect        Effect `protobuf:"varint,9,opt,name=effect,proto3,enum=tierq.v1.Effect" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1966,6 +1980,20 @@ func (x *PublishResult) GetPriority() uint32 {
 		return x.Priority
 	}
 	return 0
+}
+
+func (x *PublishResult) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
+func (x *PublishResult) GetEffect() Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return Effect_EFFECT_UNSPECIFIED
 }
 
 type PublishedPart struct {
@@ -4599,12 +4627,16 @@ type NackRequest struct {
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	DelayMs  *uint64                `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
-	Reason   string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// If absent, the group's backoff. A delay is cut to the queue's max_delay_ms or 12 h, whichever is longer.
+	DelayMs *uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
+	// The host keeps the first 255 bytes.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Lets any full host accept the call and forward it to the home.
-	Forward       bool `protobuf:"varint,7,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,7,opt,name=forward,proto3" json:"forward,omitempty"`
+	// As in ExtendRequest.
+	AcrossHomes   bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4688,6 +4720,13 @@ func (x *NackRequest) GetForward() bool {
 	return false
 }
 
+func (x *NackRequest) GetAcrossHomes() bool {
+	if x != nil {
+		return x.AcrossHomes
+	}
+	return false
+}
+
 type ReleaseRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -4702,14 +4741,16 @@ type ReleaseRequest struct {
 	// The name of a consumer that is stopping, given instead of receipts. A single active consumer gives up that role, in
 	// every partition if none is named. A stream that is closed cleanly does this automatically.
 	Leaving string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	// The messages are redelivered after this long: up to the queue's max_delay_ms or 12 h, whichever is longer.
+	// The messages are redelivered after this long. The delay is cut as in NackRequest.
 	DelayMs uint64 `protobuf:"varint,8,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	// "key" puts each message's key on hold, and "group" puts the group on hold in each message's partition. Nothing on
-	// hold is delivered during delay_ms, which must then be 1 ms to 12 h. "key" requires key order, a fair group or a
-	// per-key limit. A hold ends if the group's home changes.
+	// hold is delivered during delay_ms, which is then cut to 12 h. "key" requires key order, a fair group or a per-key
+	// limit; otherwise only the message is delayed. A hold ends if the group's home changes.
 	Hold string `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Declares that the messages never reached a consumer, so they do not count against a rate limit.
-	Unsent        bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
+	Unsent bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
+	// As in ExtendRequest.
+	AcrossHomes   bool `protobuf:"varint,11,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4814,16 +4855,26 @@ func (x *ReleaseRequest) GetUnsent() bool {
 	return false
 }
 
+func (x *ReleaseRequest) GetAcrossHomes() bool {
+	if x != nil {
+		return x.AcrossHomes
+	}
+	return false
+}
+
 type RejectRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	Reason   string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The host keeps the first 255 bytes.
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Lets any full host accept the call and forward it to the home.
-	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
+	// As in ExtendRequest.
+	AcrossHomes   bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4900,16 +4951,30 @@ func (x *RejectRequest) GetForward() bool {
 	return false
 }
 
+func (x *RejectRequest) GetAcrossHomes() bool {
+	if x != nil {
+		return x.AcrossHomes
+	}
+	return false
+}
+
 type ExtendRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	LeaseMs  uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// If absent, the group's lease.
+	LeaseMs uint64 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// If absent, each receipt identifies its partition. If the queue has several partitions, any full host then answers.
 	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Lets any full host accept the call and forward it to the home.
-	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
+	// Also accepts a lease that has run out, or that an earlier home has not recorded, if the message has not been
+	// delivered since.
+	AcrossHomes bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	// Ends the leases now, which counts an attempt. Excludes a lease_ms above 0. In JSON, an explicit "leaseMs": 0 does
+	// the same, unless the request has this field.
+	EndNow        bool `protobuf:"varint,8,opt,name=end_now,json=endNow,proto3" json:"end_now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4986,6 +5051,20 @@ func (x *ExtendRequest) GetForward() bool {
 	return false
 }
 
+func (x *ExtendRequest) GetAcrossHomes() bool {
+	if x != nil {
+		return x.AcrossHomes
+	}
+	return false
+}
+
+func (x *ExtendRequest) GetEndNow() bool {
+	if x != nil {
+		return x.EndNow
+	}
+	return false
+}
+
 // SettleResult is the result for one receipt. Results are in the order of the request. The call itself returns OK even
 // if some receipts were refused.
 type SettleResult struct {
@@ -5001,8 +5080,14 @@ type SettleResult struct {
 	// For a release with a delay, the time from which the message may be redelivered. A host that does not support such
 	// delays returns 0.
 	NotBeforeUnixMs uint64 `protobuf:"varint,7,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in ErrorDetail, if the receipt was refused.
+	Class string `protobuf:"bytes,8,opt,name=class,proto3" json:"class,omitempty"`
+	// Says what the host has shortened or left out in order to settle: a delay or a hold.
+	Warning string `protobuf:"bytes,9,opt,name=warning,proto3" json:"warning,omitempty"`
+	// For an extend, the new length of the lease.
+	LeaseMs       uint64 `protobuf:"varint,10,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SettleResult) Reset() {
@@ -5080,6 +5165,27 @@ func (x *SettleResult) GetEffect() Effect {
 func (x *SettleResult) GetNotBeforeUnixMs() uint64 {
 	if x != nil {
 		return x.NotBeforeUnixMs
+	}
+	return 0
+}
+
+func (x *SettleResult) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
+func (x *SettleResult) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+func (x *SettleResult) GetLeaseMs() uint64 {
+	if x != nil {
+		return x.LeaseMs
 	}
 	return 0
 }
@@ -5371,12 +5477,15 @@ type ConsumeSettle struct {
 	// Marks an ack whose answer the client does not wait for. The home may batch the ack with other acks for up to 10 ms,
 	// or 20 ms while another batch is in flight. The ack frees room in the window at once.
 	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
-	// For an ack, as in AckRequest.
+	// As in AckRequest and ExtendRequest.
 	AcrossHomes bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
-	LiveLease   bool `protobuf:"varint,9,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
+	// For an ack, as in AckRequest.
+	LiveLease bool `protobuf:"varint,9,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
 	// For a release, as in ReleaseRequest.
-	Hold          string `protobuf:"bytes,10,opt,name=hold,proto3" json:"hold,omitempty"`
-	Unsent        bool   `protobuf:"varint,11,opt,name=unsent,proto3" json:"unsent,omitempty"`
+	Hold   string `protobuf:"bytes,10,opt,name=hold,proto3" json:"hold,omitempty"`
+	Unsent bool   `protobuf:"varint,11,opt,name=unsent,proto3" json:"unsent,omitempty"`
+	// For an extend, as in ExtendRequest.
+	EndNow        bool `protobuf:"varint,12,opt,name=end_now,json=endNow,proto3" json:"end_now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5484,6 +5593,13 @@ func (x *ConsumeSettle) GetHold() string {
 func (x *ConsumeSettle) GetUnsent() bool {
 	if x != nil {
 		return x.Unsent
+	}
+	return false
+}
+
+func (x *ConsumeSettle) GetEndNow() bool {
+	if x != nil {
+		return x.EndNow
 	}
 	return false
 }
@@ -10426,7 +10542,7 @@ var File_tierq_v1_tierq_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
-	"\x14tierq/v1/tierq.proto\x12\btierq.v1\"\xa7\x02\n" +
+	"\x14tierq/v1/tierq.proto\x12\btierq.v1\"\xbd\x02\n" +
 	"\vErrorDetail\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
@@ -10440,7 +10556,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"leader_api\x18\t \x01(\tR\tleaderApi\x12$\n" +
 	"\x0eretry_after_ms\x18\n" +
-	" \x01(\rR\fretryAfterMs\"\xa9\x05\n" +
+	" \x01(\rR\fretryAfterMs\x12\x14\n" +
+	"\x05class\x18\v \x01(\tR\x05class\"\xa9\x05\n" +
 	"\fQueueOptions\x12.\n" +
 	"\bordering\x18\x01 \x01(\x0e2\x12.tierq.v1.OrderingR\bordering\x12'\n" +
 	"\x0fstrict_sequence\x18\x02 \x01(\bR\x0estrictSequence\x12.\n" +
@@ -10591,7 +10708,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\t \x01(\rH\x01R\tpartition\x88\x01\x01B\x18\n" +
 	"\x16_expected_last_addressB\f\n" +
 	"\n" +
-	"_partition\"\xbd\x01\n" +
+	"_partition\"\xfd\x01\n" +
 	"\rPublishResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10599,7 +10716,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aaddress\x18\x04 \x01(\x04R\aaddress\x12\x1c\n" +
 	"\tduplicate\x18\x05 \x01(\bR\tduplicate\x12\x1c\n" +
 	"\tpartition\x18\x06 \x01(\rR\tpartition\x12\x1a\n" +
-	"\bpriority\x18\a \x01(\rR\bpriority\"z\n" +
+	"\bpriority\x18\a \x01(\rR\bpriority\x12\x14\n" +
+	"\x05class\x18\b \x01(\tR\x05class\x12(\n" +
+	"\x06effect\x18\t \x01(\x0e2\x10.tierq.v1.EffectR\x06effect\"z\n" +
 	"\rPublishedPart\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
@@ -10857,7 +10976,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"live_lease\x18\b \x01(\bR\tliveLeaseB\f\n" +
 	"\n" +
-	"_partition\"\xe5\x01\n" +
+	"_partition\"\x88\x02\n" +
 	"\vNackRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -10865,10 +10984,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bdelay_ms\x18\x04 \x01(\x04H\x00R\adelayMs\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12!\n" +
 	"\tpartition\x18\x06 \x01(\rH\x01R\tpartition\x88\x01\x01\x12\x18\n" +
-	"\aforward\x18\a \x01(\bR\aforwardB\v\n" +
+	"\aforward\x18\a \x01(\bR\aforward\x12!\n" +
+	"\facross_homes\x18\b \x01(\bR\vacrossHomesB\v\n" +
 	"\t_delay_msB\f\n" +
 	"\n" +
-	"_partition\"\xa6\x02\n" +
+	"_partition\"\xc9\x02\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -10881,27 +11001,31 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bdelay_ms\x18\b \x01(\x04R\adelayMs\x12\x12\n" +
 	"\x04hold\x18\t \x01(\tR\x04hold\x12\x16\n" +
 	"\x06unsent\x18\n" +
-	" \x01(\bR\x06unsentB\f\n" +
+	" \x01(\bR\x06unsent\x12!\n" +
+	"\facross_homes\x18\v \x01(\bR\vacrossHomesB\f\n" +
 	"\n" +
-	"_partition\"\xba\x01\n" +
+	"_partition\"\xdd\x01\n" +
 	"\rRejectRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12!\n" +
 	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
-	"\aforward\x18\x06 \x01(\bR\aforwardB\f\n" +
+	"\aforward\x18\x06 \x01(\bR\aforward\x12!\n" +
+	"\facross_homes\x18\a \x01(\bR\vacrossHomesB\f\n" +
 	"\n" +
-	"_partition\"\xbd\x01\n" +
+	"_partition\"\xf9\x01\n" +
 	"\rExtendRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12\x19\n" +
 	"\blease_ms\x18\x04 \x01(\x04R\aleaseMs\x12!\n" +
 	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
-	"\aforward\x18\x06 \x01(\bR\aforwardB\f\n" +
+	"\aforward\x18\x06 \x01(\bR\aforward\x12!\n" +
+	"\facross_homes\x18\a \x01(\bR\vacrossHomes\x12\x17\n" +
+	"\aend_now\x18\b \x01(\bR\x06endNowB\f\n" +
 	"\n" +
-	"_partition\"\xd5\x01\n" +
+	"_partition\"\xa0\x02\n" +
 	"\fSettleResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10909,7 +11033,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aaddress\x18\x04 \x01(\x04R\aaddress\x12\x18\n" +
 	"\aalready\x18\x05 \x01(\bR\aalready\x12(\n" +
 	"\x06effect\x18\x06 \x01(\x0e2\x10.tierq.v1.EffectR\x06effect\x12+\n" +
-	"\x12not_before_unix_ms\x18\a \x01(\x04R\x0fnotBeforeUnixMs\"B\n" +
+	"\x12not_before_unix_ms\x18\a \x01(\x04R\x0fnotBeforeUnixMs\x12\x14\n" +
+	"\x05class\x18\b \x01(\tR\x05class\x12\x18\n" +
+	"\awarning\x18\t \x01(\tR\awarning\x12\x19\n" +
+	"\blease_ms\x18\n" +
+	" \x01(\x04R\aleaseMs\"B\n" +
 	"\x0eSettleResponse\x120\n" +
 	"\aresults\x18\x01 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"\xc7\x01\n" +
 	"\x15PublishStreamResponse\x129\n" +
@@ -10932,7 +11060,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	" \x01(\bR\tonePerKeyB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\xb7\x02\n" +
+	"_partition\"\xd0\x02\n" +
 	"\rConsumeSettle\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1a\n" +
@@ -10946,7 +11074,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"live_lease\x18\t \x01(\bR\tliveLease\x12\x12\n" +
 	"\x04hold\x18\n" +
 	" \x01(\tR\x04hold\x12\x16\n" +
-	"\x06unsent\x18\v \x01(\bR\x06unsentB\v\n" +
+	"\x06unsent\x18\v \x01(\bR\x06unsent\x12\x17\n" +
+	"\aend_now\x18\f \x01(\bR\x06endNowB\v\n" +
 	"\t_delay_ms\"Q\n" +
 	"\rConsumeWindow\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\rR\bmessages\x12\x14\n" +
@@ -11621,163 +11750,164 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	10,  // 16: tierq.v1.LocateQueueResponse.partitions:type_name -> tierq.v1.Partition
 	20,  // 17: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
 	21,  // 18: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
-	23,  // 19: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
-	24,  // 20: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
-	30,  // 21: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
-	27,  // 22: tierq.v1.GroupConfig.filter:type_name -> tierq.v1.Filter
-	28,  // 23: tierq.v1.Filter.clauses:type_name -> tierq.v1.FilterClause
-	29,  // 24: tierq.v1.FilterClause.terms:type_name -> tierq.v1.FilterTerm
-	31,  // 25: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
-	31,  // 26: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
-	26,  // 27: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
-	32,  // 28: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	34,  // 29: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	33,  // 30: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
-	127, // 31: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
-	26,  // 32: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	35,  // 33: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	32,  // 34: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 35: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	35,  // 36: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	32,  // 37: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 38: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	20,  // 39: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	47,  // 40: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	48,  // 41: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	5,   // 42: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
-	47,  // 43: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 44: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	57,  // 45: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	25,  // 46: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 47: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	60,  // 48: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	61,  // 49: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	62,  // 50: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	47,  // 51: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	57,  // 52: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	64,  // 53: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	65,  // 54: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	66,  // 55: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	67,  // 56: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	20,  // 57: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	69,  // 58: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	77,  // 59: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
-	76,  // 60: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	80,  // 61: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	82,  // 62: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 63: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	89,  // 64: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	128, // 65: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	11,  // 66: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 67: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	95,  // 68: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 69: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 70: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 71: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	32,  // 72: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 73: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 74: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	107, // 75: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	108, // 76: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	111, // 77: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	33,  // 78: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	20,  // 79: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	112, // 80: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	113, // 81: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	112, // 82: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	27,  // 83: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
-	20,  // 84: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	120, // 85: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	122, // 86: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
-	7,   // 87: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 88: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 89: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 90: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 91: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 92: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	36,  // 93: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	38,  // 94: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	40,  // 95: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	42,  // 96: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	44,  // 97: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	46,  // 98: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	52,  // 99: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	53,  // 100: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	54,  // 101: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	55,  // 102: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	56,  // 103: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	50,  // 104: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	70,  // 105: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	72,  // 106: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	74,  // 107: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 108: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	63,  // 109: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	78,  // 110: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	81,  // 111: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	84,  // 112: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	86,  // 113: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	88,  // 114: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	91,  // 115: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	93,  // 116: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	96,  // 117: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	98,  // 118: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	100, // 119: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	102, // 120: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	104, // 121: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	106, // 122: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	110, // 123: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	114, // 124: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	116, // 125: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	117, // 126: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	119, // 127: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	123, // 128: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 129: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 130: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 131: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 132: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 133: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 134: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	37,  // 135: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	39,  // 136: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	41,  // 137: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	43,  // 138: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	45,  // 139: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	49,  // 140: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	58,  // 141: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	58,  // 142: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	58,  // 143: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	58,  // 144: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	58,  // 145: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	51,  // 146: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	71,  // 147: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	73,  // 148: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	75,  // 149: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	59,  // 150: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	68,  // 151: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	79,  // 152: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	83,  // 153: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	85,  // 154: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	87,  // 155: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	90,  // 156: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	92,  // 157: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	94,  // 158: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	97,  // 159: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	99,  // 160: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	101, // 161: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	103, // 162: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	105, // 163: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	109, // 164: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	111, // 165: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	115, // 166: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	118, // 167: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	118, // 168: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	121, // 169: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	124, // 170: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	129, // [129:171] is the sub-list for method output_type
-	87,  // [87:129] is the sub-list for method input_type
-	87,  // [87:87] is the sub-list for extension type_name
-	87,  // [87:87] is the sub-list for extension extendee
-	0,   // [0:87] is the sub-list for field type_name
+	0,   // 19: tierq.v1.PublishResult.effect:type_name -> tierq.v1.Effect
+	23,  // 20: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
+	24,  // 21: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
+	30,  // 22: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
+	27,  // 23: tierq.v1.GroupConfig.filter:type_name -> tierq.v1.Filter
+	28,  // 24: tierq.v1.Filter.clauses:type_name -> tierq.v1.FilterClause
+	29,  // 25: tierq.v1.FilterClause.terms:type_name -> tierq.v1.FilterTerm
+	31,  // 26: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
+	31,  // 27: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
+	26,  // 28: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
+	32,  // 29: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
+	34,  // 30: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	33,  // 31: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
+	127, // 32: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
+	26,  // 33: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	35,  // 34: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	32,  // 35: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	32,  // 36: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	35,  // 37: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	32,  // 38: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	32,  // 39: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	20,  // 40: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	47,  // 41: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	48,  // 42: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	5,   // 43: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
+	47,  // 44: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 45: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	57,  // 46: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	25,  // 47: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 48: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	60,  // 49: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	61,  // 50: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	62,  // 51: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	47,  // 52: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	57,  // 53: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	64,  // 54: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	65,  // 55: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	66,  // 56: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	67,  // 57: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	20,  // 58: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	69,  // 59: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	77,  // 60: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
+	76,  // 61: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	80,  // 62: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	82,  // 63: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 64: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	89,  // 65: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	128, // 66: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	11,  // 67: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 68: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	95,  // 69: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 70: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 71: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 72: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	32,  // 73: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	32,  // 74: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	32,  // 75: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	107, // 76: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	108, // 77: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	111, // 78: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	33,  // 79: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	20,  // 80: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	112, // 81: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	113, // 82: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	112, // 83: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	27,  // 84: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
+	20,  // 85: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	120, // 86: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	122, // 87: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
+	7,   // 88: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 89: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 90: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 91: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 92: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 93: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	36,  // 94: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	38,  // 95: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	40,  // 96: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	42,  // 97: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	44,  // 98: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	46,  // 99: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	52,  // 100: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	53,  // 101: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	54,  // 102: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	55,  // 103: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	56,  // 104: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	50,  // 105: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	70,  // 106: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	72,  // 107: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	74,  // 108: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 109: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	63,  // 110: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	78,  // 111: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	81,  // 112: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	84,  // 113: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	86,  // 114: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	88,  // 115: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	91,  // 116: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	93,  // 117: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	96,  // 118: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	98,  // 119: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	100, // 120: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	102, // 121: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	104, // 122: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	106, // 123: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	110, // 124: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	114, // 125: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	116, // 126: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	117, // 127: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	119, // 128: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	123, // 129: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 130: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 131: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 132: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 133: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 134: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 135: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	37,  // 136: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	39,  // 137: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	41,  // 138: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	43,  // 139: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	45,  // 140: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	49,  // 141: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	58,  // 142: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	58,  // 143: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	58,  // 144: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	58,  // 145: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	58,  // 146: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	51,  // 147: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	71,  // 148: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	73,  // 149: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	75,  // 150: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	59,  // 151: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	68,  // 152: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	79,  // 153: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	83,  // 154: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	85,  // 155: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	87,  // 156: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	90,  // 157: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	92,  // 158: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	94,  // 159: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	97,  // 160: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	99,  // 161: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	101, // 162: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	103, // 163: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	105, // 164: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	109, // 165: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	111, // 166: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	115, // 167: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	118, // 168: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	118, // 169: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	121, // 170: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	124, // 171: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	130, // [130:172] is the sub-list for method output_type
+	88,  // [88:130] is the sub-list for method input_type
+	88,  // [88:88] is the sub-list for extension type_name
+	88,  // [88:88] is the sub-list for extension extendee
+	0,   // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
