@@ -11,7 +11,7 @@ build: $(INSTALLED)
 	node embed-thread.js
 
 $(INSTALLED): package-lock.json
-	npm ci --include=dev --ignore-scripts --no-audit --no-fund
+	npm ci --prefer-offline --include=dev --ignore-scripts --no-audit --no-fund
 
 link-examples: build
 	mkdir -p $(EXAMPLES)/node_modules

@@ -178,6 +178,24 @@ describe("a worker", { concurrency: 6 }, () => {
     assert.equal((await cancelled.opened).code, "LEASE_LOST");
   });
 
+  test("goes on with a job whose lease is too old to be extended", async (t) => {
+    const q = await createQueue(tq, { config: { leaseMs: 600_000 } });
+    await q.add("k");
+    const proxy = await startProxy(host.addr, async ({ method, pass }) => {
+      const tooOld = { code: 12, name: "INVALID_ARGUMENT", class: "permanent", effect: "EFFECT_NONE" };
+      if (method === "Extend") return { status: 200, body: { results: [tooOld] } };
+      const answer = await pass();
+      for (const message of answer?.body.messages ?? []) message.leaseMs = "1000";
+      return answer;
+    });
+    const k = async (job) => {
+      await until("the second extend", () => job.signal.aborted || proxy.bodies("Extend").length >= 2);
+      job.signal.throwIfAborted();
+    };
+    startWorker(t, new TierQ({ addrs: proxy.addr }), q, {}, { k });
+    await q.reach("acked", 1);
+  });
+
   test("goes on with a running job that is delivered again, and acks the new receipt", async (t) => {
     const q = await createQueue(tq, { config: { leaseMs: 600_000 } });
     await q.add("k");

@@ -179,6 +179,10 @@ export class Leases {
       } else if (shouldRepeat(result) || lease.receipt !== receipts[i]) {
         this.#group.warn("cannot extend leases, and keeps trying", { error: result.message });
         this.#extendWithin(sentAt + EXTEND_RETRY_MS - now());
+      } else if (result.code === "INVALID_ARGUMENT") {
+        // The lease would pass 12 h. It is good until its present end, which can be hours away.
+        this.#group.warn("a lease cannot be extended, and will run out", { job: lease.job, error: result.message });
+        this.#extendWithin(leaseMs / 3);
       } else {
         this.#lose(lease, result.message);
       }
