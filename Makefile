@@ -34,8 +34,10 @@ build: ## build ./tierq, without cgo like the release
 	CGO_ENABLED=0 $(GO) build -o tierq ./cmd/tierq
 
 .PHONY: release
-release: ## write archives, .deb packages and checksums to dist/; publishes nothing (needs docs/deploy/environment.yml)
+release: ## write archives, packages for Debian, npm and pip, and checksums to dist/ (needs docs/deploy/environment.yml)
 	.ci/release
+	queue/sdk/build dist
+	cd dist && shasum -a 256 tierq-*.whl tierq-*.tgz >>checksums.txt
 
 # The page of options reads the page of the command line, so the order matters.
 .PHONY: docs
@@ -106,7 +108,7 @@ tidy: ## fail unless go.mod and go.sum are tidy
 .PHONY: workflows
 workflows: ## lint the GitHub workflows and the scripts of .ci (needs .ci/environment.yml)
 	actionlint
-	shellcheck .ci/run .ci/install .ci/flake
+	shellcheck .ci/run .ci/install .ci/flake queue/sdk/build test/examples/testdata/drill.sh
 
 .PHONY: arch
 arch: ## the arrows between the packages
@@ -173,11 +175,33 @@ compat-record: ## write the records of RELEASE, by default the last, in test/com
 alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics (needs promtool)
 	$(GO) test -count=1 -tags promtool -run TestRulesOnARealFleet ./node
 
+# Builds the packages for Python and TypeScript, and runs test/examples with them. Further flags may follow.
+TEST_EXAMPLES = packages=$$(mktemp -d) && trap 'rm -rf "$$packages"' EXIT && queue/sdk/build "$$packages" && \
+	$(GO) test -count=1 -timeout=30m -tags examples -v ./test/examples -packages="$$packages"
+
 .PHONY: examples
-examples: ## run and lint the programs and proxies of docs/examples (needs haproxy, nginx and its environment.yml)
-	$(GO) test -count=1 -tags examples -v ./test/examples
-	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
-	cd docs/examples/typescript && npx biome ci . && npx tsc
+examples: ## run the programs and proxies of docs/examples (needs haproxy, nginx and its environment.yml)
+	$(TEST_EXAMPLES) -skip TestDrill
+
+.PHONY: worker-drill
+worker-drill: ## Go, Python, TypeScript and tierq work through the same faults (needs docs/examples/environment.yml)
+	$(TEST_EXAMPLES) -run TestDrill
+
+# Builds the program as $$TIERQ_BIN, for the rest of a recipe's line.
+WITH_PROGRAM = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && export TIERQ_BIN="$$bin/tierq" && \
+	$(GO) build -o "$$TIERQ_BIN" ./cmd/tierq
+DRILL_PROGRAMS := $(CURDIR)/test/examples/testdata
+
+.PHONY: sdk
+sdk: ## lint, type-check and test the packages for Python and TypeScript (needs docs/examples/environment.yml)
+	$(WITH_PROGRAM) && $(MAKE) -C queue/sdk/python check test && $(MAKE) -C queue/sdk/typescript check test
+	cd queue/sdk/python && ruff check --no-cache --config pyproject.toml $(DRILL_PROGRAMS) && \
+		ruff format --no-cache --config pyproject.toml --check $(DRILL_PROGRAMS)
+	cd $(DRILL_PROGRAMS) && $(CURDIR)/queue/sdk/typescript/node_modules/.bin/biome ci --error-on-warnings .
+
+.PHONY: recipes
+recipes: ## lint and test the recipes, on a real Postgres (needs docs/examples/recipes/environment.yml)
+	$(WITH_PROGRAM) && $(MAKE) -C docs/examples/recipes check test
 
 # The directory for the AWS SDKs and their environments.
 CLIENTS_DIR ?= .clients
@@ -337,6 +361,12 @@ bench: ## the benchmarks; prints ratios within one run
 .PHONY: bench-peers
 bench-peers: ## TierQ beside its last release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
 	$(WITH_RELEASE) && $(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" $(BENCH)
+
+.PHONY: bench-workers
+bench-workers: ## TypeScript beside BullMQ, Python beside Celery, and tierq work (needs Node and queue/sdk/bench-environment.yml)
+	$(MAKE) -C queue/sdk/typescript build
+	cd queue/sdk/typescript/bench && npm ci --ignore-scripts --no-audit --no-fund
+	$(GO) test -count=1 -timeout=30m -tags examples -run TestThroughput -v ./test/examples -throughput=5
 
 .PHONY: bench-check
 bench-check: ## lint and test the module test/bench, which the other targets do not reach

@@ -7,3 +7,6 @@ dependencies:
   - docker-compose=5.5.1
   - shellcheck=0.11.0
   - rclone=1.73.3
+  - nodejs=24
+  - python=3.14
+  - hatchling

@@ -1,11 +1,13 @@
-# What the examples need, from conda-forge: micromamba create -f environment.yml
+# What the examples and the packages of queue/sdk need, from conda-forge: micromamba create -f environment.yml
 name: tierq-examples
 channels: [conda-forge]
 dependencies:
   - python=3.14
   - grpcio=1.78
   - grpcio-tools=1.78
-  - types-protobuf
+  - hatchling
+  - pip
+  - pytest
   - mypy=1.20
   - ruff=0.16
   - nodejs=24

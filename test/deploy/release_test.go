@@ -32,7 +32,8 @@ func TestArchives(t *testing.T) {
 	if os.Getenv("ONE_ARCH") != "" && runtime.GOARCH == "amd64" {
 		platforms = platforms[:2]
 	}
-	require.Equal(t, len(platforms)*3/2, strings.Count(output(t, check), ": OK"), "archives, and packages for Linux")
+	require.Equal(t, len(platforms)*3/2+2, strings.Count(output(t, check), ": OK"),
+		"archives, packages for Linux, the wheel and the tarball for npm")
 
 	for _, platform := range platforms {
 		name, dir := "tierq_"+releaseVersion(t)+"_"+platform, t.TempDir()

@@ -8,15 +8,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The page shows the files that `make examples` runs.
-func TestOtherLanguagesShowsTheExamples(t *testing.T) {
-	page, err := fs.ReadFile(repository, "docs/use/other-languages.md")
-	require.NoError(t, err)
-	for _, name := range []string{
-		"python/producer.py", "python/worker.py", "typescript/producer.ts", "typescript/worker.ts", "haproxy.cfg",
+// The pages show the files that `make examples` and `make sdk` run.
+func TestPagesShowTheExamples(t *testing.T) {
+	for name, examples := range map[string][]string{
+		"docs/use/python.md":          {"python/quickstart.py", "python/test_quickstart.py"},
+		"docs/use/typescript.md":      {"typescript/quickstart.ts", "typescript/welcome.test.ts"},
+		"docs/use/other-languages.md": {"haproxy.cfg"},
 	} {
-		text, err := fs.ReadFile(repository, "docs/examples/"+name)
+		page, err := fs.ReadFile(repository, name)
 		require.NoError(t, err)
-		require.True(t, strings.Contains(string(page), "\n"+string(text)+"```\n"), "copy %s into the page", name)
+		for _, example := range examples {
+			text, err := fs.ReadFile(repository, "docs/examples/"+example)
+			require.NoError(t, err)
+			require.True(t, strings.Contains(string(page), "\n"+string(text)+"```\n"), "copy %s into %s", example, name)
+		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -30,14 +29,6 @@ const (
 	exampleWithin = 2 * time.Minute
 )
 
-// language is how the page "Other languages" runs a program.
-type language struct {
-	name, extension string
-	interpreter     []string
-}
-
-var languages = []language{{"python", ".py", []string{"python"}}, {"typescript", ".ts", []string{"npx", "tsx"}}}
-
 // balanced is a fleet behind HAProxy.
 type balanced struct {
 	*rig.Fleet
@@ -46,24 +37,33 @@ type balanced struct {
 }
 
 func TestExamples(t *testing.T) {
-	page, err := os.ReadFile("../../docs/use/other-languages.md")
+	languages := install(t)
+	t.Run("generated clients", testGeneratedClients)
+	t.Run("a slow job keeps its lease, and a bad job fails", func(t *testing.T) { testSlowAndBadJobs(t, languages) })
+	t.Run("each host is killed in turn", func(t *testing.T) { testKillsBehindBalancer(t, languages) })
+}
+
+func testGeneratedClients(t *testing.T) {
+	t.Parallel()
+	b := newBalanced(t)
+	here, err := os.Getwd()
 	require.NoError(t, err)
-	setUps := regexp.MustCompile("(?ms)^```bash\n(.*?)^```$").FindAllStringSubmatch(string(page), -1)
-	require.Len(t, setUps, len(languages))
-	for _, setUp := range setUps {
-		cmd := exec.CommandContext(t.Context(), "bash", "-eu", "-c", setUp[1])
-		cmd.Dir = "../.."
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s", out)
+	run := func(queue, script string) string {
+		b.CreateQueue(b.admin, queue, nil)
+		b.CreateGroup(b.admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
+		awaitAllCopies(b.Fleet, queue)
+		return shell(t, t.TempDir(), script, "HERE="+here, "TIERQ_ADDR="+b.addr)
 	}
-	t.Run("grpcurl lists the services", func(t *testing.T) {
-		t.Parallel()
-		out, err := exec.CommandContext(t.Context(), "grpcurl", "-plaintext", newBalanced(t).addr, "list").Output()
-		require.NoError(t, err)
-		require.Contains(t, string(out), "tierq.v1.GroupService")
-	})
-	t.Run("a slow job keeps its lease, and a bad job fails", testSlowAndBadJobs)
-	t.Run("each host is killed in turn", testKillsBehindBalancer)
+	require.Contains(t, shell(t, ".", "grpcurl -plaintext "+b.addr+" list"), "tierq.v1.GroupService")
+	require.Equal(t, "hi 30000 0 permanent\n", run("grpc", `cp "$HERE/testdata/generated.py" .
+		python -m grpc_tools.protoc -I "$HERE/../../queue/api" --python_out=. --grpc_python_out=. tierq/v1/tierq.proto
+		python generated.py`))
+	require.Equal(t, `[{"name":"kind","value":"a"}] {"to":"ada"}`+"\n", run("openapi", `cp "$HERE"/testdata/openapi/* .
+		npm ci --ignore-scripts --no-audit --no-fund >&2
+		npx openapi-typescript "$HERE/../../docs/reference/openapi.yaml" -o api.d.ts >&2
+		npx tsc --strict --skipLibCheck --module nodenext --target es2022 client.ts
+		node client.js`))
+	b.awaitGroup("openapi", "g", "the message is acked", func(g *tierqv1.Group) bool { return g.Acked == 1 })
 }
 
 func newBalanced(t *testing.T) *balanced {
@@ -101,9 +101,8 @@ func (b *balanced) launch(name string, cmd *exec.Cmd) {
 
 // example returns a program that knows only the balancer's address.
 func (b *balanced) example(l language, program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(l.interpreter[0], l.interpreter[1:]...)
-	cmd.Args = append(append(cmd.Args, program+l.extension), args...)
-	cmd.Dir, cmd.Env = filepath.Join(examplesDir, l.name), append(os.Environ(), "TIERQ_ADDR="+b.addr)
+	cmd := l.command(program, args...)
+	cmd.Env = append(os.Environ(), "TIERQ_ADDR="+b.addr)
 	return cmd
 }
 
@@ -147,12 +146,12 @@ func (b *balanced) awaitGroup(queue, group, what string, holds func(*tierqv1.Gro
 	})
 }
 
-func testSlowAndBadJobs(t *testing.T) {
+func testSlowAndBadJobs(t *testing.T, languages []language) {
 	t.Parallel()
 	b := newBalanced(t)
 	for _, l := range languages {
 		b.CreateQueue(b.admin, l.name, nil)
-		b.startWorker(l, l.name, &tierqv1.GroupConfig{MaxAttempts: 1})
+		b.startWorker(l, l.name, &tierqv1.GroupConfig{MaxAttempts: 1, LeaseMs: 10_000})
 		_, err := b.admin.Publish(t.Context(), l.name, client.Message{Body: []byte("not JSON: ä")})
 		require.NoError(t, err)
 		b.awaitGroup(l.name, l.name, "the bad job is dead", func(g *tierqv1.Group) bool { return g.Dead == 1 })
@@ -183,7 +182,7 @@ func testSlowAndBadJobs(t *testing.T) {
 }
 
 // Each language publishes half of the jobs, and works on all of them in a group of its own.
-func testKillsBehindBalancer(t *testing.T) {
+func testKillsBehindBalancer(t *testing.T, languages []language) {
 	t.Parallel()
 	const queue, jobs, step = "jobs", 10_000, 1000
 	b := newBalanced(t)
@@ -193,7 +192,7 @@ func testKillsBehindBalancer(t *testing.T) {
 	var producers []*exec.Cmd
 	var inputs []io.WriteCloser
 	for _, l := range languages {
-		workers = append(workers, b.startWorker(l, queue, nil))
+		workers = append(workers, b.startWorker(l, queue, &tierqv1.GroupConfig{LeaseMs: 10_000}))
 		producer := b.example(l, "producer", queue)
 		in, err := producer.StdinPipe()
 		require.NoError(t, err)
@@ -241,8 +240,13 @@ func testKillsBehindBalancer(t *testing.T) {
 // awaitAllCopies waits until every partition can lose a host.
 func awaitAllCopies(f *rig.Fleet, queue string) {
 	f.T.Helper()
-	rig.Eventually(f.T, rig.ReadyWithin, "each partition of "+queue+" has two data copies", func() error {
-		q, err := f.Describe(queue)
+	awaitCopiesOf(f.T, queue, f.Describe)
+}
+
+func awaitCopiesOf(t *testing.T, queue string, describe func(string) (*tierqv1.Queue, error)) {
+	t.Helper()
+	rig.Eventually(t, rig.ReadyWithin, "each partition of "+queue+" has two data copies", func() error {
+		q, err := describe(queue)
 		for _, p := range q.GetPartitions() {
 			if p.DataCopies < 2 || p.QuorumState != 0 {
 				return fmt.Errorf("partition %d has %d, in quorum state %d", p.Number, p.DataCopies, p.QuorumState)

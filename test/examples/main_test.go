@@ -3,9 +3,19 @@
 package examples
 
 import (
+	"log"
+	"os"
 	"testing"
 
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-func TestMain(m *testing.M) { rig.Run(m, 3) }
+func TestMain(m *testing.M) {
+	if len(os.Args) == 4 && os.Args[1] == "drill" {
+		if err := goDrill(os.Args[2], os.Args[3]); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	rig.Run(m, 3)
+}

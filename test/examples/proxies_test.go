@@ -61,6 +61,7 @@ func TestProxies(t *testing.T) {
 			p := startProxy(t, f, start)
 			p.checkClient(name + "-go")
 			p.checkCommands(name + "-cli")
+			p.checkPlainHTTP(name + "-cli")
 		})
 	}
 	t.Run("nginx's limit on bodies", func(t *testing.T) {
@@ -208,4 +209,16 @@ func (p *proxy) checkCommands(queue string) {
 	got := tierq("receive", queue, "--group", "g", "--follow", "--max", fmt.Sprint(proxiedPartitions), "--ack")
 	require.Equal(p.T, proxiedPartitions, strings.Count(got, "hello"))
 	p.awaitAcked(queue, proxiedPartitions)
+}
+
+// checkPlainHTTP uses HTTP/1.1, as curl, fetch and the packages for Python and TypeScript do.
+func (p *proxy) checkPlainHTTP(queue string) {
+	curl := "curl -sS --noproxy '*' --http1.1 http://" + p.addr
+	if p.ca != "" {
+		curl = `curl -sS --noproxy '*' --http1.1 --cacert "$CA" https://` + p.addr
+	}
+	require.Contains(p.T, shell(p.T, ".", curl+"/v1/queues/"+queue+"/messages -d hi", "CA="+p.ca), `"duplicate":false`)
+	receive := `/tierq.v1.GroupService/Receive -H 'Content-Type: application/json' -d '{"queue":"` + queue +
+		`","group":"g","forward":true,"waitMs":20000}'`
+	require.Contains(p.T, shell(p.T, ".", curl+receive, "CA="+p.ca), `"aGk="`)
 }
