@@ -1,6 +1,7 @@
 """celery_jobs.py N does what tierq_jobs.py does, with Celery on REDIS_URL and late acks.
 
-BENCH_CELERY_FLAGS replaces the flags of the worker, to try another pool.
+The default pool is solo, which runs one job at a time and has the least overhead for no-op jobs.
+BENCH_CELERY_FLAGS selects another, such as "--pool threads", which then has a concurrency of 64.
 """
 
 import json
@@ -17,7 +18,7 @@ from celery import Celery
 
 CONCURRENCY = 64
 PAYLOAD = {"text": "x" * 90}
-FLAGS = os.environ.get("BENCH_CELERY_FLAGS", "--pool gevent --prefetch-multiplier 4")
+FLAGS = os.environ.get("BENCH_CELERY_FLAGS", "--pool solo")
 QUEUE = f"celery-{os.environ['BENCH_QUEUE']}"
 UNACKED = f"{QUEUE}-unacked"
 
