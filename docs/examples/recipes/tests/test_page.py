@@ -13,8 +13,8 @@ def test_the_page_shows_each_file():
 
 
 def test_the_transaction_of_the_page(db, tq):
-    create("signups")
+    create("onboarding")
     db.execute("CREATE TEMPORARY TABLE users (name text)")
     db.execute(next(block for block in BLOCKS if block.startswith("BEGIN")))
-    assert relay(db, tq, "signups") == 1
-    assert stored("signups") == [{"to": "ada"}]
+    assert relay(db, tq, "onboarding") == 1
+    assert stored("onboarding") == [{"to": "ada"}]
