@@ -61,6 +61,26 @@ def test_a_job_that_comes_again_keeps_its_running_handler(tq, proxy, gate):
     assert jobs == ["long", ""]
 
 
+def test_a_job_goes_on_if_its_lease_is_too_old_to_be_extended(tq, proxy):
+    def shorten(forward):
+        status, response = forward()
+        for message in response.get("messages", []):
+            message["leaseMs"] = "1000"
+        return status, response
+
+    def handle(job):
+        until(lambda: job.cancelled.is_set() or len(proxy.requests("Extend")) >= 2)
+        job.raise_if_cancelled()
+
+    too_old = {"code": 12, "name": "INVALID_ARGUMENT", "class": "permanent", "effect": "EFFECT_NONE"}
+    proxy.faults["Receive"] = [shorten] * 1000
+    proxy.faults["Extend"] = [lambda _: (200, {"results": [too_old]})] * 1000
+    queue = Queue(tq, leaseMs=600_000)
+    queue.put(0)
+    with running(queue.worker(handle, proxy.tq)):
+        queue.wait(acked=1)
+
+
 def test_an_ack_is_repeated_until_it_is_confirmed(queue, proxy):
     def refuse(name, error_class):
         return lambda _: (200, {"results": [{"code": 1, "name": name, "class": error_class, "effect": "EFFECT_NONE"}]})

@@ -66,8 +66,9 @@ export async function call<T>(transport: Transport, method: string, request: obj
       } catch (thrown) {
         const error = expected(thrown);
         inDoubt ||= error.effect === "maybe";
-        // After "ask-again", the caller must change the request.
-        if (error.class === "ask-again" || (error.effect !== "none" && !idempotent)) throw error;
+        // After "ask-again", the caller must change the request, unless only the host was not ready.
+        const hostBound = error.code === "NOT_REPLICA" || error.code === "STALE_LEADER_EPOCH";
+        if ((error.class === "ask-again" && !hostBound) || (error.effect !== "none" && !idempotent)) throw error;
         await retries.after(error);
       }
     }

@@ -78,3 +78,8 @@ def is_final(error: Error) -> bool:
     if error.code in ("UNKNOWN_DELIVERY", "STALE_OWNER"):
         return True
     return not (error.retryable or error.effect == "maybe" or error.code in ("SKIPPED", "NOT_OWNER"))
+
+
+def is_too_long(error: Error) -> bool:
+    """Whether an extend would pass 12 h. The lease is good until its present end, which can be hours away."""
+    return error.code == "INVALID_ARGUMENT"

@@ -7,7 +7,7 @@ from functools import partial
 
 from . import _wire
 from ._errors import Error
-from ._group import Group, Results, is_final, lease_of
+from ._group import Group, Results, is_final, is_too_long, lease_of
 from ._outcome import ACK, Outcome
 from ._threads import Pool
 from ._transport import backoff
@@ -108,6 +108,9 @@ class Leases:
             if not isinstance(result, Error):
                 granted = int(result.get("leaseMs", 0)) / 1000 or lease.length
                 lease.extend_at = sent_at + granted / 3
+            elif is_too_long(result):
+                lease.extend_at = sent_at + lease.length / 3
+                self._group.warn("a lease cannot be extended, and will run out: %s", result)
             elif is_final(result):
                 self._held.discard(lease)
                 if lease.on_lost:

@@ -8,7 +8,7 @@ from functools import partial
 from . import _wire
 from ._connections import Connections
 from ._errors import Error
-from ._group import POLL, Group, is_final, lease_of
+from ._group import POLL, Group, is_final, is_too_long, lease_of
 from ._threads import Pool
 from ._transport import backoff
 
@@ -81,6 +81,6 @@ def _fetch(group: Group, poll: _Poll, count: int) -> _wire.ReceiveResponse | Err
         response["messages"] = [
             message
             for message, result in zip(late, results, strict=True)
-            if not (isinstance(result, Error) and is_final(result))
+            if not isinstance(result, Error) or is_too_long(result) or not is_final(result)
         ]
     return response
