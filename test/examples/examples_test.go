@@ -51,7 +51,7 @@ func testGeneratedClients(t *testing.T) {
 	run := func(queue, script string) string {
 		b.CreateQueue(b.admin, queue, nil)
 		b.CreateGroup(b.admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
-		awaitAllCopies(b.Fleet, queue)
+		b.AwaitTwoCopies(queue)
 		return shell(t, t.TempDir(), script, "HERE="+here, "TIERQ_ADDR="+b.addr)
 	}
 	require.Contains(t, shell(t, ".", "grpcurl -plaintext "+b.addr+" list"), "tierq.v1.GroupService")

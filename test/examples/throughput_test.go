@@ -64,7 +64,7 @@ func TestThroughput(t *testing.T) {
 			f.CreateQueue(admin, queue, nil)
 			// The workers call host 1, which forwards their calls in the first round and then in every other one.
 			f.CreateGroup(admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", HomeHost: 2 - uint64(round%2)})
-			awaitAllCopies(f, queue)
+			f.AwaitTwoCopies(queue)
 			r := rows[name](queue)
 			enqueued[name], done[name] = append(enqueued[name], r.Enqueued), append(done[name], r.Done)
 		}
@@ -96,6 +96,6 @@ func drainByRunner(f *rig.Fleet, c *client.Client, queue string, jobs int, targe
 	rig.PublishNoise(f.T, c, queue, jobs, 100)
 	args, began := append([]string{"work", queue, "--group", "workers", "--concurrency", "64"}, target...), time.Now()
 	defer startProgram(f.T, f, exec.Command(rig.Program(f.T), args...), &transcript{}).stop()
-	acked := f.AwaitFinished(queue, "workers", exampleWithin).Acked
-	return rates{Done: float64(acked) / time.Since(began).Seconds()}
+	f.AwaitFinished(queue, "workers", exampleWithin)
+	return rates{Done: float64(jobs) / time.Since(began).Seconds()}
 }

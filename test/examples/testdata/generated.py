@@ -3,7 +3,6 @@
 import os
 
 import grpc
-
 from tierq.v1 import tierq_pb2 as pb
 from tierq.v1.tierq_pb2_grpc import GroupServiceStub, QueueServiceStub
 
