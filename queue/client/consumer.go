@@ -178,7 +178,7 @@ type settling struct {
 	// patient: of an ack by a stream whose answer nobody waits for
 	patient bool
 	ack     AckOptions // AcrossHomes holds for every kind
-	// insists: of a release that is repeated like an ack
+	// insists: of a nack, release or reject that is repeated like an ack
 	insists bool
 	// unsent: of a release of messages that no handler has seen
 	unsent bool

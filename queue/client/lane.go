@@ -533,8 +533,8 @@ func (n *lane) pollOnce(ctx context.Context, free, bytes uint32) error {
 	return err
 }
 
-// settle settles receipts of this partition, by the stream or else by a call.
-func (n *lane) settle(ctx context.Context, how *settling, receipts []string) ([]Settled, error) {
+// settleOnce settles receipts of this partition, by the stream or else by a call.
+func (n *lane) settleOnce(ctx context.Context, how *settling, receipts []string) ([]Settled, error) {
 	n.mu.Lock()
 	s := n.session
 	n.mu.Unlock()

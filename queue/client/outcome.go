@@ -98,7 +98,7 @@ func (l *consumer) settle(j *job, s *settling) {
 	if s.hold != ScopeMessage {
 		settle = l.settleHold
 	}
-	s.ack = acrossHomes
+	s.ack, s.insists = acrossHomes, true // A home counts the failure of one lease once.
 	rs := settle(ctx, j, s)
 	if len(rs) == 1 && rs[0].Warning != "" {
 		l.warn("the host has changed a delay or a hold", j, zap.String("change", rs[0].Warning))

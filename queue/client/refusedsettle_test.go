@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/clienttest"
 )
 
 func TestLongNackAfter(t *testing.T) { fleettest.Run(t, testLongNackAfter) }
@@ -88,4 +89,34 @@ func testARefusedSettleReachesTheStandardLog(t *testing.T) {
 	defer stop()
 	require.Regexp(t, `tierq: a settle failed.* queue="q" group="g" partition=0 address=1 settle="nack" messages=1 `+
 		`error="UNKNOWN_DELIVERY`, next(t, logged))
+}
+
+func TestConsumeRepeatsASettleUntilItCounts(t *testing.T) {
+	for call, result := range map[string]error{"Ack": nil, "Reject": &client.Reject{}} {
+		fleettest.Case(t, call, func(t *testing.T) {
+			f := fleetWithQueue(t, 2)
+			f.SetStreams(false)
+			f.SetHook(func(c clienttest.Call) clienttest.Fate {
+				if c.Procedure != call {
+					return clienttest.Fate{}
+				}
+				return map[int]clienttest.Fate{1: {Moved: 1}, 2: {LoseRequest: true}, 3: {Moved: 1}}[c.N]
+			})
+			c := open(t, quick(f.Addrs()...))
+			ctx, stop := context.WithCancel(within(t, clienttest.Patience))
+			defer stop()
+			_, err := c.Publish(ctx, "q", bodies(1)...)
+			require.NoError(t, err)
+			var settled []client.Settled
+			o := client.ConsumeOptions{OnSettled: func(_ *client.Delivery, s client.Settled) {
+				settled = append(settled, s)
+				stop()
+			}}
+			handler := func(context.Context, *client.Delivery) error { return result }
+			require.NoError(t, c.Consume(ctx, "q", "g", handler, o))
+			require.Len(t, settled, 1)
+			require.Nil(t, settled[0].Err)
+			require.Equal(t, 4, f.Calls(call))
+		})
+	}
 }
