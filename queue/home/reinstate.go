@@ -10,15 +10,25 @@ import (
 // reinstateFor is how long a reinstated lease waits for the settle or extend that follows.
 const reinstateFor = time.Second
 
+// Purpose says which call follows a Reinstate.
+type Purpose uint8
+
+// The purposes.
+const (
+	ToEnd Purpose = iota // a Release or a Reject
+	ToNack
+	ToExtend
+)
+
 // Reinstate makes leases live again that have run out, or that an earlier home has not recorded, so that a Nack,
 // Release, Reject or Extend right after it counts. It skips a receipt if somebody has had the message since, or if the
 // group's order or limits leave no room; the call that follows then refuses that receipt. A reinstated lease that
-// nobody uses ends after a second, and counts nothing. extending says that an Extend follows. See Ack for errors.
-func (k *Keeper) Reinstate(ctx context.Context, group string, receipts []string, extending bool) error {
+// nobody uses ends after a second, and counts nothing. See Ack for errors.
+func (k *Keeper) Reinstate(ctx context.Context, group string, receipts []string, why Purpose) error {
 	s := &settlement{across: true, reinstates: true}
 	_, err := k.settleAs(ctx, s, group, len(receipts), func(i int) string { return receipts[i] },
 		func(l *Ledger, r Receipt, _ ref, at moment) (code.Code, error) {
-			return code.OK, l.reinstate(r, extending, at)
+			return code.OK, l.reinstate(r, why, at)
 		})
 	return err
 }
@@ -29,7 +39,7 @@ func (l *Ledger) runningOut(r Receipt) bool {
 	return e != nil && e.exp != nil && e.exp.runOut
 }
 
-func (l *Ledger) reinstate(r Receipt, extending bool, at moment) (err error) {
+func (l *Ledger) reinstate(r Receipt, why Purpose, at moment) (err error) {
 	e := l.named(r)
 	known := e != nil
 	if !known && r.Lease.Epoch < l.epoch {
@@ -44,11 +54,13 @@ func (l *Ledger) reinstate(r Receipt, extending bool, at moment) (err error) {
 		l.lift(e)
 	case !known && e.notBefore > at.stamp: // An earlier home has ended the lease, and its delay stands.
 		return nil
-	case extending && l.cfg.SingleActiveConsumer, !l.hasRoomFor(e): // A receipt does not name its consumer.
+	case !known && why == ToNack && e.attempts > 0: // The stored failure may be this nack, which must count once.
+		return nil
+	case why == ToExtend && l.cfg.SingleActiveConsumer, !l.hasRoomFor(e): // A receipt does not name its consumer.
 		return nil
 	default:
-		if !known { // The last stored failure may be of this lease.
-			e.lease, e.handed, e.counted = r.Lease, at.now, e.attempts > 0
+		if !known {
+			e.lease, e.handed = r.Lease, at.now
 		}
 		counted := e.counted
 		l.lift(e)

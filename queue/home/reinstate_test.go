@@ -12,15 +12,15 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-func reinstated(t *testing.T, k *Keeper, d Delivery, extending bool) Delivery {
+func reinstated(t *testing.T, k *Keeper, d Delivery, why Purpose) Delivery {
 	t.Helper()
-	require.NoError(t, k.Reinstate(within(10*time.Second), "g", receipts(d), extending))
+	require.NoError(t, k.Reinstate(within(10*time.Second), "g", receipts(d), why))
 	return d
 }
 
 func extendAcross(t *testing.T, k *Keeper, d Delivery) code.Code {
 	t.Helper()
-	return extendBy(t, k, reinstated(t, k, d, true), time.Minute).code
+	return extendBy(t, k, reinstated(t, k, d, ToExtend), time.Minute).code
 }
 
 func TestSettlesAcrossHomes(t *testing.T) {
@@ -32,12 +32,12 @@ func TestSettlesAcrossHomes(t *testing.T) {
 		require.Equal(t, code.StaleOwner, extendBy(t, k, ds[0], time.Minute).code)
 		require.Equal(t, code.OK, extendAcross(t, k, ds[0]))
 		later := ReleaseOptions{Delay: time.Hour}
-		put := receipts(reinstated(t, k, ds[1], false))
+		put := receipts(reinstated(t, k, ds[1], ToEnd))
 		require.Equal(t, code.OK, outcomeOf(t)(k.ReleaseWith(within(time.Minute), "g", put, later)).code)
-		bad := []RejectItem{{Receipt: reinstated(t, k, ds[2], false).Receipt}}
+		bad := []RejectItem{{Receipt: reinstated(t, k, ds[2], ToEnd).Receipt}}
 		require.Equal(t, code.OK, outcomeOf(t)(k.Reject(within(time.Minute), "g", bad)).code)
-		require.Equal(t, code.OK, nackNow(t, k, reinstated(t, k, ds[3], false)).code)
-		reinstated(t, k, ds[4], true) // and never used
+		require.Equal(t, code.OK, nackNow(t, k, reinstated(t, k, ds[3], ToNack)).code)
+		reinstated(t, k, ds[4], ToExtend) // and never used
 
 		pass(5 * time.Second)
 		attempts := map[queue.Address]uint32{}
@@ -49,7 +49,7 @@ func TestSettlesAcrossHomes(t *testing.T) {
 
 		k = r.replicas[1].restart()
 		require.Equal(t, code.StaleOwner, extendAcross(t, k, ds[1]), "its delay stands")
-		require.Equal(t, code.OK, nackNow(t, k, reinstated(t, k, ds[3], false)).code)
+		require.Equal(t, code.StaleOwner, nackNow(t, k, reinstated(t, k, ds[3], ToNack)).code)
 		require.Equal(t, []code.Code{code.OK}, ack(t, k, ds[0].Receipt), "the extend was recorded")
 		pass(5 * time.Second)
 		for _, d := range get(t, k, ReceiveRequest{Max: 6}) {
@@ -118,7 +118,7 @@ func (w *ledgerWorld) reinstate() {
 	}
 	d := rapid.SampledFrom(w.given).Draw(w.t, "lease")
 	r, leased := Receipt{Group: worldGroup, Lease: d.lease, Address: d.Message.Address}, w.led.leased
-	require.NoError(w.t, w.led.reinstate(r, true, moment{w.now, w.stamp()}))
+	require.NoError(w.t, w.led.reinstate(r, ToExtend, moment{w.now, w.stamp()}))
 	if w.led.leased == leased {
 		return
 	}

@@ -74,9 +74,11 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 
 var holds = map[string]home.Hold{"": home.HoldNothing, api.HoldKey: home.HoldKey, api.HoldGroup: home.HoldGroup}
 
+var purposes = map[api.SettleKind]home.Purpose{api.SettleNack: home.ToNack, api.SettleExtend: home.ToExtend}
+
 func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResult, error) {
 	if r.AcrossHomes && r.Kind != api.SettleAck {
-		if err := k.Reinstate(ctx, r.Group, r.Receipts, r.Kind == api.SettleExtend); err != nil {
+		if err := k.Reinstate(ctx, r.Group, r.Receipts, purposes[r.Kind]); err != nil {
 			return nil, err
 		}
 	}
