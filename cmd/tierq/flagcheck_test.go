@@ -31,7 +31,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		follow for from from-tenant group header hold home host key limit lines lost max min-idle missed moved older
 		other partition partitions priority queue raw reason release replace replicas role since skip-if-pending sqs
 		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep
-		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url`)
+		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url across-homes`)
 	for _, o := range slices.Concat(definitions.OptionsOf(&tierqv1.QueueOptions{}),
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())

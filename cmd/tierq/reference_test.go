@@ -139,6 +139,9 @@ func TestRunbookCommands(t *testing.T) {
 			require.True(t, len(rest) == 0 || !c.HasSubCommands(), "%s: %s", page, line) // the rest are arguments
 			require.True(t, c.Runnable(), "%s: %s", page, line)
 			for _, w := range words {
+				if w == "--" { // The rest is the command of `tierq work`.
+					break
+				}
 				if name, ok := strings.CutPrefix(w, "--"); ok {
 					name, _, _ = strings.Cut(name, "=")
 					require.NotNil(t, c.Flag(name), "%s: %s has no flag --%s", page, line, name)

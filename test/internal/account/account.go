@@ -5,6 +5,7 @@ package account
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -26,7 +27,7 @@ import (
 //	one address      a message keeps its address, also when its publish was repeated, and shares it with no other
 //	attempts         a message's attempts never fall within a round, and rise with every nack that was answered OK
 //	one lease        under one epoch a message is not handed out again while its lease lasts and nobody settled it (G4)
-//	fenced           an ack is not answered OK once the message was handed out under a later epoch
+//	fenced           an ack finishes nothing once the message was handed out under a later epoch
 type Account struct {
 	mu       sync.Mutex
 	entries  map[uint64]*entry
@@ -285,6 +286,17 @@ func (a *Account) Settled(n Turn, want Ending, err *code.Error) {
 		a.lastAck = lengthen(&a.LongestAck, a.lastAck)
 	}
 	ds[n.nth].end = end
+}
+
+// settledLater says whether somebody has begun to settle a delivery of n's message under a later epoch.
+func (a *Account) settledLater(n Turn) bool {
+	if n.id == 0 {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ds := a.entries[n.id].delivered
+	return slices.ContainsFunc(ds, func(d Delivery) bool { return d.asked && d.epoch > ds[n.nth].epoch })
 }
 
 // deadLetter notes that a message lies among the dead letters.

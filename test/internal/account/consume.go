@@ -113,7 +113,11 @@ func (l *loop) settled(d *client.Delivery, s client.Settled) {
 	as, ok := l.as[d.Receipt]
 	delete(l.as, d.Receipt)
 	l.mu.Unlock()
-	if ok {
+	switch {
+	case !ok:
+	case s.Err == nil && s.Already && l.a.settledLater(as.turn):
+		l.a.Settled(as.turn, AckRefused, nil) // An ack across homes of a finished message is OK, and changes nothing.
+	default:
 		l.a.Settled(as.turn, as.want, s.Err)
 	}
 }
