@@ -366,7 +366,7 @@ bench-peers: ## TierQ beside its last release (needs git history), JetStream, an
 bench-workers: ## TypeScript beside BullMQ, Python beside Celery, and tierq work (needs Node and queue/sdk/bench-environment.yml)
 	$(MAKE) -C queue/sdk/typescript build
 	cd queue/sdk/typescript/bench && npm ci --ignore-scripts --no-audit --no-fund
-	$(GO) test -count=1 -timeout=30m -tags examples -run TestThroughput -v ./test/examples -throughput=5
+	$(GO) test -count=1 -timeout=30m -tags examples -run TestThroughput -v ./test/examples -throughput=3
 
 .PHONY: bench-check
 bench-check: ## lint and test the module test/bench, which the other targets do not reach

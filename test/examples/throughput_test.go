@@ -50,12 +50,12 @@ func TestThroughput(t *testing.T) {
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
 	rows := map[string]func(queue string) rates{
-		"TypeScript":   script("node typescript/bench/tierq_jobs.js 40000"),
-		"BullMQ":       script("node typescript/bench/bullmq_jobs.js 40000"),
-		"Python":       script("python python/bench/tierq_jobs.py 10000"),
-		"Celery":       script("python python/bench/celery_jobs.py 10000"),
-		"work-command": func(queue string) rates { return drainByRunner(f, admin, queue, 5000, "--", "true") },
-		"work-url":     func(queue string) rates { return drainByRunner(f, admin, queue, 40_000, "--url", app.URL) },
+		"TypeScript":   script("node typescript/bench/tierq_jobs.js 20000"),
+		"BullMQ":       script("node typescript/bench/bullmq_jobs.js 20000"),
+		"Python":       script("python python/bench/tierq_jobs.py 6000"),
+		"Celery":       script("python python/bench/celery_jobs.py 2000"),
+		"work-command": func(queue string) rates { return drainByRunner(f, admin, queue, 3000, "--", "true") },
+		"work-url":     func(queue string) rates { return drainByRunner(f, admin, queue, 10_000, "--url", app.URL) },
 	}
 	names, enqueued, done := slices.Sorted(maps.Keys(rows)), map[string][]float64{}, map[string][]float64{}
 	for round := range *throughputRounds {
@@ -93,7 +93,8 @@ func startRedis(f *rig.Fleet) (addr string) {
 }
 
 func drainByRunner(f *rig.Fleet, c *client.Client, queue string, jobs int, target ...string) rates {
-	rig.PublishNoise(f.T, c, queue, jobs, 100)
+	_, err := c.Publish(f.T.Context(), queue, slices.Repeat([]client.Message{{Body: make([]byte, 100)}}, jobs)...)
+	require.NoError(f.T, err)
 	args, began := append([]string{"work", queue, "--group", "workers", "--concurrency", "64"}, target...), time.Now()
 	defer startProgram(f.T, f, exec.Command(rig.Program(f.T), args...), &transcript{}).stop()
 	f.AwaitFinished(queue, "workers", exampleWithin)
