@@ -51,6 +51,10 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 		return level, PublishFieldsOf(level)
 	case *tierqv1.PutScheduleRequest:
 		return LevelOfSchedule(m.GetSpec().GetCron())
+	case *tierqv1.ExtendRequest:
+		if m.GetLeaseMs() == 0 && !m.GetEndNow() { // An older host would end the lease.
+			return queue.LevelKeep, "lease_ms: extends without a length"
+		}
 	case *tierqv1.ReleaseRequest:
 		if m.GetDelayMs() != 0 || m.GetHold() != "" {
 			return queue.LevelLimits, "delay_ms and hold of a release"

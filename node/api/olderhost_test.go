@@ -45,3 +45,10 @@ func TestTheLastDayOfAMonthIsNotForwardedToAnOlderHost(t *testing.T) {
 	require.NoError(t, levels.mayAsk(queue.LevelKeep, put("0 0 L * *")))
 	require.NoError(t, levels.mayAsk(queue.LevelLimits, put("0 0 1 jul *")))
 }
+
+func TestAnExtendWithoutALengthIsNotForwardedToAnOlderHost(t *testing.T) {
+	levels := LevelFunc(func(level uint64) (uint32, bool) { return uint32(level), true })
+	require.ErrorContains(t, levels.mayAsk(queue.LevelLimits, &tierqv1.ExtendRequest{}), "without a length")
+	require.NoError(t, levels.mayAsk(queue.LevelKeep, &tierqv1.ExtendRequest{}))
+	require.NoError(t, levels.mayAsk(queue.LevelLimits, &tierqv1.ExtendRequest{EndNow: true}))
+}
