@@ -300,7 +300,7 @@ func everyCall(t *testing.T, receipt, handle string) (calls []anyCall) {
 				return b.rpc(name, in)
 			}})
 	}
-	routes := inSource(t, "internal/plainhttp/routes.go", `(?m)^\t"(\w+)": \{`)
+	routes := inSource(t, "internal/plainhttp/routes.go", `(?m)^\t"(\w+)": +(?:\{|settleRoute)`)
 	require.Len(t, routes, 7)
 	for _, route := range routes {
 		query, ok := map[string]string{

@@ -150,7 +150,7 @@ func testStoppingHostFetchesNothing(t *testing.T) {
 		}
 	}
 	fleettest.Await(t, waiting(1))
-	hosts.stop(0)
+	require.NoError(t, hosts.nodes[0].Close())
 	var err error
 	for err == nil {
 		_, err = stream.Receive()

@@ -148,7 +148,7 @@ func (c *Client) AckWith(ctx context.Context, queue, group string, o AckOptions,
 // Nack gives messages back and counts a failure. delay overrides the group's backoff; below 0 it does not. A nack of
 // unknown outcome is not repeated: the message comes again anyway, at the latest when its lease runs out.
 func (c *Client) Nack(ctx context.Context, queue, group string, delay time.Duration, reason string, receipts ...string) ([]Settled, error) {
-	s := &settling{kind: "nack", delay: delay, reason: reasonOf(reason)}
+	s := &settling{kind: "nack", delay: delay, reason: cutText(reason, maxReasonBytes)}
 	return c.settle(ctx, homeOf(queue, group), nil, s, receipts)
 }
 
@@ -159,7 +159,8 @@ func (c *Client) Release(ctx context.Context, queue, group string, receipts ...s
 
 // Reject makes dead letters of messages now.
 func (c *Client) Reject(ctx context.Context, queue, group, reason string, receipts ...string) ([]Settled, error) {
-	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "reject", reason: reasonOf(reason)}, receipts)
+	s := &settling{kind: "reject", reason: cutText(reason, maxReasonBytes)}
+	return c.settle(ctx, homeOf(queue, group), nil, s, receipts)
 }
 
 // Extend makes leases end lease from now; 0 ends them at once, which counts an attempt. An extend

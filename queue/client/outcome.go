@@ -78,12 +78,14 @@ var acrossHomes = AckOptions{AcrossHomes: true}
 // releasing is a release that is repeated while its outcome is unknown: a lease that ran out would cost an attempt.
 func releasing() *settling { return &settling{kind: "release", insists: true} }
 
-// reasonOf returns what a host keeps of a reason. Protobuf cannot carry a text that is not UTF-8, and an older host
-// refuses a longer one.
-func reasonOf(s string) string {
-	const maxReason = 255
-	return strings.ToValidUTF8(s[:min(len(s), maxReason)], "")
-}
+// reasonOf makes of what a handler says what a dead letter keeps.
+func reasonOf(s string) string { return cutText(s, 200) }
+
+// maxReasonBytes is what a host keeps of a reason. An older host refuses a longer one.
+const maxReasonBytes = 255
+
+// cutText returns the whole characters in the first bytes of s. Protobuf cannot carry a text that is not UTF-8.
+func cutText(s string, bytes int) string { return strings.ToValidUTF8(s[:min(len(s), bytes)], "") }
 
 // settle ends a message that is not acked. It ignores the consumer's end: what was finished is reported. The later
 // messages of the key go back first, so that no other consumer gets the key while this consumer holds a part of it.

@@ -165,7 +165,7 @@ type ItemResult struct {
 	// Already says that the message was gone before: finished, a dead letter, or expired. Only refusals of Nack and
 	// Extend set it, and results of AckWith with AcrossHomes or LiveLease.
 	Already bool
-	// Longest is how long the lease can still last. Only Extend sets it.
+	// Longest is how long the lease can still last. Only Extend sets it, with OK or InvalidArgument.
 	Longest time.Duration
 }
 

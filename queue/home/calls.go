@@ -79,8 +79,10 @@ func (k *Keeper) Extend(ctx context.Context, group string, items []ExtendItem) (
 			}
 			return l.extend(r, d, by, at.now, at.stamp), nil
 		})
-	for i := range results {
-		results[i].Longest = longest[i]
+	for i, r := range results {
+		if r.Code == code.OK || r.Code == code.InvalidArgument {
+			results[i].Longest = longest[i]
+		}
 	}
 	return results, err
 }

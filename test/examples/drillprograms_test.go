@@ -47,7 +47,8 @@ func goDrill(role, queue string) error {
 	}
 	if role == "work" {
 		route := drillJob.Handle(func(ctx context.Context, job jobs.Job[string]) error {
-			return runJob(ctx, job.Payload, os.Getenv("DRILL_LIMITS"), func(event, job string) { fmt.Println(event, job) })
+			say := func(event, job string) { fmt.Println(event, job) }
+			return runJob(ctx, job.Payload, os.Getenv("DRILL_LIMITS"), say)
 		})
 		return jobs.Worker{Queue: queue, Group: "workers", Routes: []jobs.Route{route}, Timeout: 10 * time.Minute,
 			Consume: client.ConsumeOptions{Concurrency: places}}.RunUntilSignal(o)

@@ -37,14 +37,17 @@ func shell(t *testing.T, dir, script string, env ...string) string {
 // install installs the wheel and the tarball into empty folders, without a network.
 func install(t *testing.T) []language {
 	require.NotEmpty(t, *packagesDir, "run `make examples`")
-	languages := []language{{"python", ".py", "venv/bin/python", t.TempDir()}, {"typescript", ".ts", "node", t.TempDir()}}
+	languages := []language{
+		{"python", ".py", "venv/bin/python", t.TempDir()}, {"typescript", ".ts", "node", t.TempDir()},
+	}
 	for i, script := range []string{
 		`python -m venv --without-pip venv; python -m pip --python venv/bin/python install -q --no-index "$FROM"/*.whl`,
 		`echo '{"type": "module"}' >package.json; npm install --offline --no-audit --no-fund "$FROM"/*.tgz`,
 	} {
 		l := languages[i]
 		shell(t, l.dir, script, "FROM="+*packagesDir)
-		shell(t, ".", fmt.Sprintf(`cp %s/%s/*%s testdata/drill%[3]s "$TO"`, examplesDir, l.name, l.extension), "TO="+l.dir)
+		shell(t, ".", fmt.Sprintf(`cp %s/%s/*%s testdata/drill%[3]s "$TO"`, examplesDir, l.name, l.extension),
+			"TO="+l.dir)
 	}
 	return languages
 }

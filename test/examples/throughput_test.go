@@ -63,7 +63,8 @@ func TestThroughput(t *testing.T) {
 			queue := fmt.Sprint(name, round)
 			f.CreateQueue(admin, queue, nil)
 			// The workers call host 1, which forwards their calls in the first round and then in every other one.
-			f.CreateGroup(admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", HomeHost: 2 - uint64(round%2)})
+			f.CreateGroup(admin,
+				&tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", HomeHost: 2 - uint64(round%2)})
 			f.AwaitTwoCopies(queue)
 			r := rows[name](queue)
 			enqueued[name], done[name] = append(enqueued[name], r.Enqueued), append(done[name], r.Done)
@@ -71,7 +72,8 @@ func TestThroughput(t *testing.T) {
 	}
 	median := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 	for _, name := range names {
-		t.Logf("%-13s %6.0f enqueued/s %6.0f jobs/s of %.0f", name, median(enqueued[name]), median(done[name]), done[name])
+		t.Logf("%-13s %6.0f enqueued/s %6.0f jobs/s of %.0f",
+			name, median(enqueued[name]), median(done[name]), done[name])
 	}
 	t.Logf("TypeScript / BullMQ: %.2f", median(done["TypeScript"])/median(done["BullMQ"]))
 	t.Logf("Python / Celery: %.2f", median(done["Python"])/median(done["Celery"]))

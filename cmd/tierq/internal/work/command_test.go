@@ -22,7 +22,7 @@ func TestExitStatuses(t *testing.T) {
 		"echo out; exit 1":                       "nack: exit status 1",
 		`printf 'a\n\033\377b' >&2; exit 2`:      "nack: exit status 2: a b",
 		"kill -9 $$":                             "nack: signal: killed",
-		"printf '%0100000d end\n' 0 >&2; exit 3": "nack: exit status 3: " + strings.Repeat("0", 236) + " end",
+		"printf '%0100000d end\n' 0 >&2; exit 3": "nack: exit status 3: " + strings.Repeat("0", 181) + " end",
 	} {
 		require.Equal(t, want, describe(shell(script, io.Discard).run(t.Context(), someJob())), script)
 	}

@@ -34,7 +34,7 @@ type failure struct {
 }
 
 // maxReasonBytes is how much of a reason Consume passes on.
-const maxReasonBytes = 255
+const maxReasonBytes = 200
 
 func (f *failure) Error() string {
 	if f.output == "" {
