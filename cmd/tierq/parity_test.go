@@ -451,7 +451,7 @@ func TestTheTwinsGetEveryCall(t *testing.T) {
 	for front, source := range map[string]string{"sqs": "sqs/actions.go", "http": "plainhttp/routes.go"} {
 		text, err := os.ReadFile("../../node/internal/" + source)
 		require.NoError(t, err)
-		names := regexp.MustCompile(`(?m)^\t"(\w+)": +\{`).FindAllSubmatch(text, -1)
+		names := regexp.MustCompile(`(?m)^\t"(\w+)": +(?:\{|settleRoute)`).FindAllSubmatch(text, -1)
 		require.NotEmpty(t, names)
 		for _, name := range names {
 			assert.True(t, made[front+" "+string(name[1])], "%s %s", front, name[1])
