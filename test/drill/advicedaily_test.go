@@ -188,8 +188,8 @@ func adviseOnDelays(a *advising) {
 		a.do(a.advice(a.do(asTenant("tierq group explain $Q workers 1")), "delayedAdvice: delayed reschedule"))
 	})
 	receipts := a.take(a.own(), "orders", "workers", 1)
-	a.refusal(asTenant("tierq settle nack --group workers --delay 9d -- $Q "+receipts[0]), "orAllow: queue configure",
-		"$Q max_delay_ms")
+	nack := asTenant("tierq settle nack --group workers --delay 9d -- $Q " + receipts[0])
+	require.Contains(a.t, a.do(nack), "warning: the delay was cut to 6 days")
 	a.mends(a.do(asTenant("tierq group explain $Q workers 2")), "delayedAdvice: delayed cancel",
 		"$Q group workers counts")
 	require.Contains(a.t, a.do("tierq group explain $Q workers 2"), "finished")
