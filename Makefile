@@ -63,7 +63,7 @@ test: ## the quick tier, which needs only Go
 
 .PHONY: test-all
 test-all: ## the quick tier and the integration tier: host processes, Chromium if on PATH, and large inputs
-	$(TEST_ALL) -timeout=25m ./...
+	$(TEST_ALL) -exec "'$(CURDIR)/.ci/exec'" -timeout=25m ./...
 
 .PHONY: real-clock
 real-clock: ## both tiers, with all fleets on the real clock and TCP; on a quiet machine
@@ -108,7 +108,7 @@ tidy: ## fail unless go.mod and go.sum are tidy
 .PHONY: workflows
 workflows: ## lint the GitHub workflows and the scripts of .ci (needs .ci/environment.yml)
 	actionlint
-	shellcheck .ci/run .ci/install .ci/flake queue/sdk/build test/examples/testdata/drill.sh
+	shellcheck .ci/run .ci/install .ci/exec .ci/flake queue/sdk/build test/examples/testdata/drill.sh
 
 .PHONY: arch
 arch: ## the arrows between the packages
