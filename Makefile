@@ -11,6 +11,9 @@ TAGS := clients,deploy,examples,generate,integration,promtool,record,sim,upgrade
 # go test with both tiers. Without the tag, the tests of the integration tier skip.
 TEST_ALL = $(GO) test -tags integration
 
+# All packages, for TEST_ALL. On a small machine, those with many real-clock fleets run one at a time.
+ALL_PACKAGES = -exec "'$(CURDIR)/.ci/exec'" ./...
+
 # The packages of the tests with "Fault" or "SQSKill" in their names. They run one at a time, because some measure.
 FAULTS := -p=1 ./test/fault ./test/drill ./test/measure ./test/sqs
 
@@ -63,11 +66,11 @@ test: ## the quick tier, which needs only Go
 
 .PHONY: test-all
 test-all: ## the quick tier and the integration tier: host processes, Chromium if on PATH, and large inputs
-	$(TEST_ALL) -exec "'$(CURDIR)/.ci/exec'" -timeout=25m ./...
+	$(TEST_ALL) -timeout=25m $(ALL_PACKAGES)
 
 .PHONY: real-clock
 real-clock: ## both tiers, with all fleets on the real clock and TCP; on a quiet machine
-	TIERQ_TEST_CLOCK=real $(TEST_ALL) -count=1 -timeout=2h ./...
+	TIERQ_TEST_CLOCK=real $(TEST_ALL) -count=1 -timeout=2h $(ALL_PACKAGES)
 
 .PHONY: check
 check: lint test race ## what must hold for every commit (tests included)
@@ -241,8 +244,8 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 
 .PHONY: drills
 drills: ## what fault-quick adds to test-all: most drills of the runbook, gray failures, and kills under mutual TLS
-	$(TEST_ALL) -count=1 -run 'TestFaultDrills|TestFaultGray|TestFaultKillLoop/mutual' ./test/drill ./test/fault \
-		-args -drills
+	$(TEST_ALL) -count=1 -p=1 -run 'TestFaultDrills|TestFaultGray|TestFaultKillLoop/mutual' \
+		./test/drill ./test/fault -args -drills
 
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
@@ -318,7 +321,7 @@ sim-check: ## test the simulation itself: it must find each planted fault, and r
 
 .PHONY: soak
 soak: ## all random tests and long fault runs with a fresh seed; hours. SEED=… repeats one
-	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(TEST_ALL) -count=1 -timeout=2h ./...
+	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(TEST_ALL) -count=1 -timeout=2h $(ALL_PACKAGES)
 	$(TEST_ALL) -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED) COLD=1
@@ -338,7 +341,7 @@ steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails 
 # The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
 .PHONY: race-all
 race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour
-	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h ./...
+	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h $(ALL_PACKAGES)
 	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
 
 .PHONY: fuzz
