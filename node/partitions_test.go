@@ -86,6 +86,25 @@ func testPartitions(t *testing.T) {
 	}
 }
 
+// A group that is created right after its queue comes before the other host's report of the new replicas.
+func TestHomesOfANewQueueAreSpread(t *testing.T) { fleettest.Run(t, testHomesOfANewQueueAreSpread) }
+
+func testHomesOfANewQueueAreSpread(t *testing.T) {
+	d, ctx := devFleet(t)
+	f := &partitionFleet{T: t, d: d, ctx: ctx}
+	f.c = f.client(client.Options{})
+	// In its first seconds, a host takes all other replicas to run.
+	fleettest.Await(t, func() bool { return d.Nodes[1].member.Uptime() > 5*time.Second })
+	for i := range 6 {
+		name := fmt.Sprint("q", i)
+		_, err := f.c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: name, Partitions: 2})
+		require.NoError(t, err)
+		g, err := f.c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: name, Name: "g"})
+		require.NoError(t, err)
+		require.NotEqual(t, g.Partitions[0].HomeHost, g.Partitions[1].HomeHost, name)
+	}
+}
+
 // Leaders and homes do not all sit on one host.
 func testPartitionsSpread(f *partitionFleet) {
 	f.queue("spread", 4, nil)

@@ -19,7 +19,7 @@ type candidates struct {
 	stops func(host uint64) bool
 	// leaderFor is Options.LeaderFor.
 	leaderFor func(shard uint64) queue.ReplicaID
-	// expectUntil is set if a call has just given birth to the shard. The other replicas are taken to start until then.
+	// expectUntil is set if the replica is new. The others are taken to start until then, as their reports come late.
 	expectUntil time.Time
 }
 

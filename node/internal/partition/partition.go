@@ -181,7 +181,7 @@ func Open(o Options) (*Partition, error) {
 		shard: o.Shard, self: o.Self, fleet: o.Fleet, raft: p.raft, reader: o.State, stops: o.Stops,
 		leaderFor: o.LeaderFor,
 	}
-	if o.Raft.Cold().On() && o.State.Meta().Applied == 0 {
+	if o.State.Meta().Applied == 0 {
 		p.candidates.expectUntil = time.Now().Add(2 * reportsAge)
 	}
 	key := o.Raft.Catalog().MACKey()
