@@ -106,6 +106,7 @@ export function useSearch({name, tenant}: QueueRef, search: Search, at: Place | 
   const stop = useRef<() => void>(undefined);
   const latest = useRef(live);
   latest.current = live;
+  useLayoutEffect(() => setRun(begin), [name, tenant, at]);
   useLayoutEffect(() => {
     let abort = new AbortController();
     let timer = 0;
@@ -154,7 +155,6 @@ export function useSearch({name, tenant}: QueueRef, search: Search, at: Place | 
       };
       if (!signal.aborted && now.searched <= cheapSearch) timer = window.setTimeout(watch, pause);
     };
-    setRun(begin);
     void ask();
     const unwatch = onRefresh(() => void ask());
     return () => {

@@ -33,7 +33,8 @@ export function useMoved(queue: QueueRef, group: Group | undefined, closely: boo
     async o => from ? await api.redrives.listMovedLetters(request, of(queue, o)) : undefined, movedPoll);
   const counted = current(poll);
   const partial = counted ? counted.nextAddress > 0 : named !== '' && group !== undefined && movedBy(group) > 0;
-  const some = counted !== undefined && (counted.matched > 0 || partial);
+  // By the last answer, so that the list keeps its selection while the tab is hidden.
+  const some = poll.data !== undefined && (poll.data.matched > 0 || poll.data.nextAddress > 0);
   return {from, forbidden, tasks, version, counted, some, partial, problem: poll.problem};
 }
 

@@ -1,5 +1,5 @@
 // The tab Messages of a queue: a group, a state and a search choose the list.
-import {useLayoutEffect, useState} from 'preact/hooks';
+import {useLayoutEffect, useMemo, useRef, useState} from 'preact/hooks';
 
 import type {GetQueueStatsResponse} from '../../gen/tierq/v1/monitor_pb';
 import {type Group, Ordering, QueueMode} from '../../gen/tierq/v1/tierq_pb';
@@ -59,14 +59,14 @@ function States({report, name, group, list, moved}: Props & {moved: Moved}) {
 
 /** Reads "2h ago" once, so that the clock begins no new search. */
 function List({queue, report, name, group, list, typed, moved}: Props & {moved: Moved}) {
-  const now = useFleet().nowUnixMs;
-  const [search] = useState(() => {
+  const [asked] = useState({typed, now: useFleet().nowUnixMs});
+  const search = useMemo(() => {
     try {
-      return searchOf(typed, name, list, now);
+      return searchOf(asked.typed, name, list, asked.now);
     } catch (error) {
       return problemOf(error).text;
     }
-  });
+  }, [asked, name, list]);
   if (typeof search === 'string') return <p class="problem" role="alert">{search}</p>;
   const searching = Object.values(typed).some(Boolean);
   const total = group && !searching && !isEstimate(list, group) ? lengthOf(list, group, report) : undefined;
@@ -114,11 +114,24 @@ function OfGroup(p: Props) {
   </>;
 }
 
+/**
+ * The group to show. A group that the page has chosen stays until it is deleted. `key` changes when the page leaves a
+ * group, so the user's place in the list outlasts the creation of the first group.
+ */
+function useGroup(asked: string, state: string, report: GetQueueStatsResponse): {name: string; key: number} {
+  const shown = useRef({asked, name: '', key: 0});
+  const last = shown.current;
+  const stays = !last.asked && (!report.stats?.load || report.groups.some(g => g.name === last.name));
+  const name = asked === noGroup ? '' : asked || stays && last.name || (likeliestGroup(state, report)?.name ?? '');
+  shown.current = {asked, name, key: last.name && last.name !== name ? last.key + 1 : last.key};
+  return shown.current;
+}
+
 export function Messages({queue, report, params}: {
   queue: QueueRef; report: GetQueueStatsResponse; params: URLSearchParams;
 }) {
   const [state, asked] = [params.get('state') ?? '', params.get('group') ?? ''];
-  const name = asked === noGroup ? '' : asked || (likeliestGroup(state, report)?.name ?? '');
+  const {name, key} = useGroup(asked, state, report);
   const group = report.groups.find(g => g.name === name);
   const list = name ? listOf(state, group) : '';
   // The address gets what the page has chosen, so that the list stays when the counts change.
@@ -128,6 +141,6 @@ export function Messages({queue, report, params}: {
     if (chosen) replace(chosen);
   }, [chosen]);
   return <section>
-    <OfGroup key={name} queue={queue} report={report} name={name} group={group} list={list} typed={typedOf(params)}/>
+    <OfGroup key={key} queue={queue} report={report} name={name} group={group} list={list} typed={typedOf(params)}/>
   </section>;
 }
