@@ -54,7 +54,7 @@ func (t TrailConfig) proto() *tierqv1.Trail {
 	if t.Queue == "" {
 		return nil
 	}
-	return &tierqv1.Trail{Tenant: t.Tenant, Queue: t.Queue, Required: t.Required}
+	return &tierqv1.Trail{Tenant: t.Tenant, Queue: t.Queue, Required: t.Required, Create: t.Create}
 }
 
 func (n *Node) newTrail() *trail.Recorder {

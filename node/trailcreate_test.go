@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -104,6 +105,65 @@ func testHostsCreateTheAuditLog(t *testing.T) {
 	require.Equal(t, []uint32{12_000, 4_000}, streams(), "the audit log takes nothing from the default tenant")
 	create(ops, "work")
 	require.Equal(t, []uint32{4_000, 4_000}, streams())
+}
+
+// lateAuditLog stands for hosts with trail.create that get to create the queue only at one call of a restore.
+type lateAuditLog struct {
+	*client.Client
+	before func(call string)
+}
+
+func (c lateAuditLog) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*tierqv1.OverviewResponse, error) {
+	o, err := c.Client.Overview(ctx, r)
+	if err == nil {
+		o.Trail = &tierqv1.Trail{Tenant: "ops", Queue: "trail", Create: true}
+	}
+	return o, err
+}
+
+func (c lateAuditLog) BeginRestore(ctx context.Context,
+	r *tierqv1.BeginRestoreRequest) (*tierqv1.BeginRestoreResponse, error) {
+	c.before("BeginRestore")
+	return c.Client.BeginRestore(ctx, r)
+}
+
+func (c lateAuditLog) FinishRestore(ctx context.Context,
+	r *tierqv1.FinishRestoreRequest) (*tierqv1.FinishRestoreResponse, error) {
+	c.before("FinishRestore")
+	return c.Client.FinishRestore(ctx, r)
+}
+
+func TestRestoreBeforeTheAuditLogExists(t *testing.T) {
+	fleettest.Run(t, testRestoreBeforeTheAuditLogExists)
+}
+
+func testRestoreBeforeTheAuditLogExists(t *testing.T) {
+	lost := openFleet(t, layoutOf{full: 2, witnesses: 1, config: createsTrail}, 8*time.Minute)
+	c := lost.clientOf("")
+	require.NoError(t, c.PutTenant(lost.ctx, &tierqv1.Tenant{Name: "ops", MaxQueues: 1}))
+	lost.awaitRecord(lost.clientOf("ops"), "outcome PutTenant ")
+	overview, err := c.Overview(lost.ctx, &tierqv1.OverviewRequest{})
+	require.NoError(t, err)
+	require.True(t, overview.Trail.Create)
+	dir, _ := lost.saveAll("")
+
+	for _, at := range []string{"BeginRestore", "FinishRestore"} {
+		f := openFleet(t, layoutOf{full: 2, witnesses: 1}, 8*time.Minute)
+		n, log := f.nodes[0], TrailConfig{Tenant: "ops", Queue: "trail"}.auditLog()
+		late := backup.Fleet{As: func(ctx context.Context, tenant string, do func(backup.Client) error) error {
+			return do(lateAuditLog{f.clientOf(tenant), func(call string) {
+				if call == at {
+					assert.NoError(t, log.Create(ctx, n.member, n), at)
+				}
+			}})
+		}}
+		restored, err := late.Restore(f.ctx, dir, backup.RestoreOptions{})
+		require.NoError(t, err, at)
+		require.Len(t, restored, 1)
+		require.Regexp(t, `^trail-[0-9a-f]{8}$`, restored[0].Name)
+		require.Contains(t, recorded(t, f.clientOf("ops"), restored[0].Name), "outcome PutTenant ")
+		require.EqualValues(t, 2, n.member.FreshView(f.ctx).QueueCount("ops"), at)
+	}
 }
 
 func TestASingleServerCreatesTheAuditLog(t *testing.T) {

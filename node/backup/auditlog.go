@@ -10,23 +10,51 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// A fleet with trail.create has its audit log before the first restore, and records that restore there. So a restore
-// of whole tenants gives the saved audit log another name, and both logs stay complete.
+// A fleet with trail.create records its first restore in an audit log of its own. So a restore of whole tenants gives
+// the saved audit log another name, and both logs stay complete. The hosts of a new fleet may create their log at any
+// step of the restore, so its name counts as taken from the start.
 
-// auditLogIn returns the name of the fleet's audit log if that queue is in the tenant. It returns "" if the client or
-// the host cannot tell.
-func auditLogIn(ctx context.Context, c Client, tenant string) string {
+// auditLogIn returns the fleet's audit log if that queue is in the tenant. It returns nil if the client or the host
+// cannot tell.
+func auditLogIn(ctx context.Context, c Client, tenant string) *tierqv1.Trail {
+	o := overview(ctx, c)
+	if o.GetTrail().GetTenant() != cmp.Or(tenant, o.GetCaller().GetTenant()) {
+		return nil
+	}
+	return o.GetTrail()
+}
+
+// overview returns nil if the client or the host has none.
+func overview(ctx context.Context, c Client) *tierqv1.OverviewResponse {
 	monitor, ok := c.(interface {
 		Overview(context.Context, *tierqv1.OverviewRequest) (*tierqv1.OverviewResponse, error)
 	})
 	if !ok {
-		return ""
+		return nil
 	}
 	o, err := monitor.Overview(ctx, &tierqv1.OverviewRequest{})
-	if err != nil || o.GetTrail().GetTenant() != cmp.Or(tenant, o.GetCaller().GetTenant()) {
-		return ""
+	if err != nil {
+		return nil
 	}
-	return o.GetTrail().GetQueue()
+	return o
+}
+
+// createdAuditLog returns the audit log that the hosts create, or nil. If they have yet to create its tenant, it does
+// so in the same way, so that saved quotas cannot keep one of the two logs out.
+func (f Fleet) createdAuditLog(ctx context.Context) (*tierqv1.Trail, error) {
+	var log *tierqv1.Trail
+	err := f.As(ctx, "", func(c Client) error {
+		log = overview(ctx, c).GetTrail()
+		return nil
+	})
+	if err != nil || !log.GetCreate() {
+		return nil, err
+	}
+	have, err := f.tenants(ctx)
+	if err == nil && have[log.Tenant] == nil {
+		err = f.put(ctx, log.Tenant, Quotas{})
+	}
+	return log, err
 }
 
 // besideAuditLog names the restore of a saved audit log whose name is taken. A repeated restore gets the same name.
@@ -34,18 +62,30 @@ func besideAuditLog(r *tierqv1.Restore) *tierqv1.Restore {
 	return &tierqv1.Restore{BackupId: r.BackupId, Name: fmt.Sprintf("%s-%08x", r.Name, uint32(r.BackupId>>32))}
 }
 
-// beginTakenOf is beginTaken, but the live audit log does not stand in the way of the saved one.
-func (f Fleet) beginTakenOf(ctx context.Context, c Client, r *tenantRestore) error {
-	err := beginTaken(ctx, c, r.jobs)
-	if !code.Is(err, code.QueueExistsMismatch) || r.jobs[0].o.oneQueue() {
-		return err
+// savedAuditLog returns the job that would take the name of the fleet's audit log, or nil. A queue that the operator
+// has named keeps its name.
+func (r *tenantRestore) savedAuditLog(log *tierqv1.Trail) *job {
+	i := slices.IndexFunc(r.jobs, func(j *job) bool { return j.id.Name == log.GetQueue() })
+	if i < 0 || r.jobs[i].finished || r.jobs[i].o.oneQueue() {
+		return nil
 	}
-	name := auditLogIn(ctx, c, r.into)
-	i := slices.IndexFunc(r.jobs, func(j *job) bool { return j.id.Name == name })
-	if i < 0 || r.jobs[i].finished {
-		return err
+	return r.jobs[i]
+}
+
+// beginTakenOf is beginTaken, but the live audit log does not stand in the way of the saved one. created is the result
+// of createdAuditLog.
+func (f Fleet) beginTakenOf(ctx context.Context, c Client, r *tenantRestore, created *tierqv1.Trail) error {
+	j := r.savedAuditLog(created)
+	if j == nil || created.GetTenant() != r.tenant {
+		err := beginTaken(ctx, c, r.jobs)
+		if !code.Is(err, code.QueueExistsMismatch) {
+			return err
+		}
+		if j = r.savedAuditLog(auditLogIn(ctx, c, r.into)); j == nil {
+			return err
+		}
 	}
-	j := r.jobs[i]
+	name := j.id.Name
 	j.id = besideAuditLog(j.id)
 	j.label = FullName(r.into, j.id.Name)
 	if err := beginTaken(ctx, c, r.jobs); err != nil {
@@ -57,7 +97,7 @@ func (f Fleet) beginTakenOf(ctx context.Context, c Client, r *tenantRestore) err
 
 // restoresOf lists the restores that may be under way for a share.
 func (m *Manifest) restoresOf(ctx context.Context, c Client, s share, o RestoreOptions) (all []*tierqv1.Restore) {
-	auditLog := auditLogIn(ctx, c, s.into)
+	auditLog := auditLogIn(ctx, c, s.into).GetQueue()
 	for _, q := range s.queues {
 		r := m.restoreOf(q, o)
 		if all = append(all, r); r.Name == auditLog && !o.oneQueue() {

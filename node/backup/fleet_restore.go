@@ -104,6 +104,10 @@ func (f Fleet) prepare(ctx context.Context, restores []*tenantRestore) (map[stri
 	if err != nil {
 		return nil, err
 	}
+	auditLog, err := f.createdAuditLog(ctx)
+	if err != nil {
+		return nil, err
+	}
 	have, err := f.tenants(ctx)
 	if err != nil {
 		return nil, err
@@ -117,7 +121,7 @@ func (f Fleet) prepare(ctx context.Context, restores []*tenantRestore) (map[stri
 			}
 			continue
 		}
-		if err := f.As(ctx, r.into, func(c Client) error { return f.beginTakenOf(ctx, c, r) }); err != nil {
+		if err := f.As(ctx, r.into, func(c Client) error { return f.beginTakenOf(ctx, c, r, auditLog) }); err != nil {
 			return nil, err
 		}
 		if err := r.admit(have[r.tenant], fullHosts); err != nil {

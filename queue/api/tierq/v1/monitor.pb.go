@@ -430,7 +430,9 @@ type Trail struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Queue  string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	// An admin operation is refused unless its start is recorded.
-	Required      bool `protobuf:"varint,3,opt,name=required,proto3" json:"required,omitempty"`
+	Required bool `protobuf:"varint,3,opt,name=required,proto3" json:"required,omitempty"`
+	// The host creates the queue and its tenant whenever they are missing.
+	Create        bool `protobuf:"varint,4,opt,name=create,proto3" json:"create,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +484,13 @@ func (x *Trail) GetQueue() string {
 func (x *Trail) GetRequired() bool {
 	if x != nil {
 		return x.Required
+	}
+	return false
+}
+
+func (x *Trail) GetCreate() bool {
+	if x != nil {
+		return x.Create
 	}
 	return false
 }
@@ -2582,11 +2591,12 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x05cards\x18\x12 \x03(\v2\x0e.tierq.v1.CardR\x05cards\x12(\n" +
 	"\x06tenant\x18\x13 \x01(\v2\x10.tierq.v1.TenantR\x06tenant\x12%\n" +
 	"\x05trail\x18\x14 \x01(\v2\x0f.tierq.v1.TrailR\x05trail\x12.\n" +
-	"\x06backup\x18\x15 \x01(\v2\x16.tierq.v1.BackupStatusR\x06backup\"Q\n" +
+	"\x06backup\x18\x15 \x01(\v2\x16.tierq.v1.BackupStatusR\x06backup\"i\n" +
 	"\x05Trail\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
-	"\brequired\x18\x03 \x01(\bR\brequired\"\xb1\x01\n" +
+	"\brequired\x18\x03 \x01(\bR\brequired\x12\x16\n" +
+	"\x06create\x18\x04 \x01(\bR\x06create\"\xb1\x01\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12%\n" +
