@@ -87,7 +87,7 @@ func (w *sweeper) round(ctx context.Context, low bool) error {
 	if low {
 		worth = lowWorthBytes
 	}
-	err := w.drop(ctx, worth)
+	err := w.drop(ctx, worth, spareEdgeTables)
 	if !low {
 		err = errors.Join(err, w.store.mergeChain(ctx, quiet))
 	}
@@ -102,7 +102,13 @@ func (w *sweeper) round(ctx context.Context, low bool) error {
 	case tables.ZombieSize >= max(worth, pieceBytes):
 		return err // a snapshot holds old tables, so a compaction would only take more room
 	}
-	return errors.Join(err, w.thin(ctx, worth, low))
+	thinErr := w.thin(ctx, worth, low)
+	if errors.Is(thinErr, errNoRoom) {
+		// The tables that the drop has left to a compaction would otherwise stay for as long as they fill the disk.
+		w.toDrop.addAll(w.toThin)
+		err = errors.Join(err, w.drop(ctx, worth, cutEdgeTables))
+	}
+	return errors.Join(err, thinErr)
 }
 
 // forgetEmpty bounds the hulls of a host that is never quiet: those of deleted shards go when their keys are gone.

@@ -193,6 +193,31 @@ func TestPurgeOnAFullDisk(t *testing.T) {
 	require.Positive(t, s.fs.leastFree.Load())
 }
 
+// TestPurgeUnderAWideTable: one table with live keys spans all tables of the purged queue, and has no room to be
+// written again.
+func TestPurgeUnderAWideTable(t *testing.T) {
+	t.Parallel()
+	s := openSwept(t, newSmallFS())
+	s.fill(1, 1)
+	p := newPublisher()
+	p.publish(t, shard(t, s.Store, 2), 1<<10)
+	require.NoError(t, s.db.Compact(t.Context(), []byte{0}, []byte{1}, false))
+	p.publish(t, shard(t, s.Store, 2), 12<<10)
+	s.Sync()
+	require.Eventually(t, func() bool { return s.fs.tableBytes() < 15<<20 }, time.Minute, time.Millisecond,
+		"the compaction's inputs are removed")
+	s.fs.leave(512 << 10)
+	s.write(2, purge)
+	s.Sync()
+
+	require.Eventually(t, func() bool {
+		err := s.sweeper.round(t.Context(), true)
+		return err == nil && s.fs.tableBytes() < 4<<20 // the wide table, and perhaps a copy of its live half
+	}, time.Minute, time.Millisecond)
+	require.Equal(t, 1<<10, countMessages(t, shard(t, s.Store, 1)))
+	require.Zero(t, countMessages(t, shard(t, s.Store, 2)))
+}
+
 func TestCompactionLeavesRoom(t *testing.T) {
 	s := openSwept(t, newSmallFS())
 	s.fill(1, 1, 2, 3, 4, 5, 6, 7, 8)
@@ -232,7 +257,7 @@ func TestSnapshotsKeepWhatIsSwept(t *testing.T) {
 	put(t, h, "unflushed", "")
 	short, long := h.ReadSnapshot(), h.Snapshot()
 	s.write(1, purge)
-	require.NoError(t, s.sweeper.drop(t.Context(), 0))
+	require.NoError(t, s.sweeper.drop(t.Context(), 0, spareEdgeTables))
 	require.NoError(t, s.sweeper.round(t.Context(), true))
 	require.Equal(t, 8<<10, countMessages(t, short))
 	require.NoError(t, short.Close())

@@ -17,11 +17,16 @@ type deadRun struct {
 	bytes uint64
 }
 
+// edgeRule says whether a drop may take a large part out of a table that stays: see spareEdges.
+type edgeRule bool
+
+const spareEdgeTables, cutEdgeTables edgeRule = false, true
+
 // drop cuts out the tables without a live key, if they are worth it together. It writes no table, so it needs no room.
 // Pebble drops such a table only below the level of a range deletion, and else merges it with all that it overlaps.
-func (w *sweeper) drop(ctx context.Context, worth uint64) error {
+func (w *sweeper) drop(ctx context.Context, worth uint64, edges edgeRule) error {
 	s := w.store
-	runs, err := s.deadRuns(ctx, w.toDrop.sorted())
+	runs, err := s.deadRuns(ctx, w.toDrop.sorted(), edges)
 	clear(w.toDrop)
 	var sum uint64
 	for _, r := range runs {
@@ -47,7 +52,7 @@ func (w *sweeper) drop(ctx context.Context, worth uint64) error {
 }
 
 // deadRuns looks at each table that overlaps one of the spans, which are in order. Damage spares only its own table.
-func (s *Store) deadRuns(ctx context.Context, spans []pebble.KeyRange) (runs []deadRun, err error) {
+func (s *Store) deadRuns(ctx context.Context, spans []pebble.KeyRange, edges edgeRule) (runs []deadRun, err error) {
 	if len(spans) == 0 {
 		return nil, nil
 	}
@@ -80,6 +85,9 @@ func (s *Store) deadRuns(ctx context.Context, spans []pebble.KeyRange) (runs []d
 		} else {
 			runs = append(runs, deadRun{span, t.Size})
 		}
+	}
+	if edges == cutEdgeTables {
+		return runs, err
 	}
 	for i := range runs {
 		err = errors.Join(err, s.spareEdges(&runs[i].KeyRange))
