@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -30,6 +31,27 @@ func TestOnlyTheDoorGivesGrace(t *testing.T) {
 			require.Equal(t, want, time.Since(began))
 		})
 	}
+}
+
+func TestRecheckDoesNotReadTheHandlersHeaders(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		expires := time.Now().Add(time.Minute)
+		door := Door{Tenants: everyTenant{}, OnRefusal: func(code.Code) {}, Tokens: func(token string) (Bearer, bool) {
+			var b Bearer
+			b.Roles, b.Expires = RoleAdmin, expires
+			return b, token == "x"
+		}}
+		var cause error
+		guarded := door.Guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			clear(r.Header)
+			<-r.Context().Done()
+			cause = context.Cause(r.Context())
+		}))
+		r := httptest.NewRequest(http.MethodPost, tierqv1connect.StreamServiceConsumeProcedure, nil)
+		r.Header.Set("Authorization", "Bearer x")
+		guarded.ServeHTTP(httptest.NewRecorder(), r)
+		require.True(t, code.Is(cause, code.TokenExpired), "the call ended with %v", cause)
+	})
 }
 
 // expiringShelf lets the token expire during a request, and then hangs until the request's context ends.

@@ -77,9 +77,10 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		}
 		ctx := WithTenantID(r.Context(), name, id)
 		if lasting[r.URL.Path] {
+			asSent := r.Clone(ctx) // The check runs beside the handler, and connect writes to r's headers.
 			var stop func()
 			ctx, stop = watchCall(ctx, w, r.ProtoMajor, func() *code.Error {
-				return d.recheck(r, name, id)
+				return d.recheck(asSent, name, id)
 			})
 			defer stop()
 		}
