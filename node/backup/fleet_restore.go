@@ -43,9 +43,9 @@ func (f Fleet) open(ctx context.Context, dir string, o RestoreOptions) (*Manifes
 }
 
 // Restore brings the queues of a backup into their tenants, or into f.Tenant, and makes the tenants that are missing.
-// Damage, a taken name and a quota that is too low are refused before anything is created. Restore may be repeated
-// after any failure: it goes on with what is there. A queue whose name belongs to the fleet's live audit log is
-// restored beside that log.
+// Damage, a taken name and a quota that is too low are refused before anything is created, except for the audit log's
+// tenant, if the hosts are about to create it. Restore may be repeated after any failure: it goes on with what is
+// there. A queue whose name belongs to the fleet's live audit log is restored beside that log.
 func (f Fleet) Restore(ctx context.Context, dir string, o RestoreOptions) ([]Restored, error) {
 	dir = pinned(dir)
 	m, shares, err := f.open(ctx, dir, o)
