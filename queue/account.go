@@ -13,6 +13,7 @@ type Account struct {
 	Blocked  uint64 `json:"blocked"`
 	Dead     uint64 `json:"dead"`
 	// LookAheadFull says that nothing is ready, and that some blocked messages lie beyond the home's look-ahead.
+	// Only the homes of older versions stop there.
 	LookAheadFull bool `json:"look_ahead_full"`
 	// Estimated says that the messages were too large or too many to read all keys, so Ready and Blocked come from a
 	// sample.
@@ -70,6 +71,8 @@ type HomeView struct {
 	// tell.
 	Heads  []Address
 	ReadTo Address
+	// Unlisted counts the ready first messages of keys below ReadTo that Heads lacks.
+	Unlisted uint64
 	// Throttled counts the ready messages that the limits and holds of their keys keep back.
 	Throttled uint64
 	// Paced says that a rate or a hold of the group lets only Tokens messages go now.
@@ -259,6 +262,7 @@ func (c *counter) countBlocked() {
 		if ready, beyond = c.countHeads(due); beyond && c.home.ReadsOn {
 			c.out.Estimated, beyond = ready == 0, false
 		}
+		ready = min(ready+c.home.Unlisted, due)
 	case c.out.Retrying >= c.home.LookAhead:
 		ready, beyond = min(due, c.dueAgain), true
 	}

@@ -14,12 +14,13 @@ import (
 // has begun; an ack of any other dead letter removes it: acked wins).
 // It counts as purged; before format level 3 as acked.
 //
-// Version 1: as above.
+// Version 1: as above. Version 2 also stores token buckets.
 func (t *tx) ack(c *Ack, r *Result) {
 	g := t.fenced(c.Group, c.Epoch, r)
 	if g == nil {
 		return
 	}
+	t.storeTokenBuckets(g.id, c.Buckets)
 	a := newFinisher(t, g)
 	defer a.close()
 	n := 0

@@ -22,12 +22,13 @@ const maxRewriteBytes = 1 << 20
 // A dead entry is also skipped, with the stored change number unchanged, when the messages that the command parked
 // before it exceed maxRewriteBytes: propose it again.
 //
-// Version 1: as above.
+// Version 1: as above. Version 2 also stores token buckets.
 func (t *tx) expire(c *Expire, r *Result) {
 	g := t.fenced(c.Group, c.Epoch, r)
 	if g == nil {
 		return
 	}
+	t.storeTokenBuckets(g.id, c.Buckets)
 	x := &expirer{tx: t, g: g, finisher: newFinisher(t, g), seen: make(map[Address]*entryState, len(c.Entries))}
 	defer x.finisher.close()
 	r.Expires = make([]ExpireResult, len(c.Entries))

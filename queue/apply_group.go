@@ -106,6 +106,7 @@ func (t *tx) createGroup(c *Group, r *Result) {
 
 func (t *tx) deleteGroup(g *group) {
 	t.deleted = g.id
+	t.dropTokenBuckets(g.id)
 	t.clearGroup(g.id)
 	t.b.Delete(appendKey1(t.key[:0], kindGroup, uint64(g.id)))
 	t.b.Delete(appendGroupNameKey(nil, g.name))

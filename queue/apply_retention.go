@@ -513,7 +513,7 @@ func (t *tx) changeOne(c DelayedChange, rewritten *uint64) code.Code {
 	t.lives.moved = append(t.lives.moved, piece{
 		AddressRange: AddressRange{c.Address, c.Address}, due: lifeOf(h.stamp, c.NewVisibleAt, expiresAt).end,
 	})
-	t.event.Delayed = true
+	t.event.Delayed, t.event.Rescheduled = true, true
 	return code.OK
 }
 
@@ -522,7 +522,7 @@ func (t *tx) cancel(a Address, h *messageHead) {
 	t.finishForAll(a, func(c *GroupCounters) { c.Cancelled++ })
 	t.deleteMessage(a, true, h)
 	t.meta.Counters.Cancelled++
-	t.event.Delayed = true
+	t.event.Delayed, t.event.Rescheduled = true, true
 }
 
 // finishForAll finishes a message, dead or not, for every group that has not finished it, and counts it there.

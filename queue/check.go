@@ -68,6 +68,7 @@ func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	}
 	c.vanished()
 	c.mirrors()
+	c.tokenBuckets(groups)
 	c.pause()
 	return nil
 }

@@ -16,6 +16,8 @@ const (
 	optionsVersion = 1
 	// optionsVersion2 ends with the bounds of unmatched messages, which are not both 0.
 	optionsVersion2 = 2
+	// commandVersion2 is an Ack or Expire that ends with at least one token bucket.
+	commandVersion2 = 2
 )
 
 // Tags of the commands. Part of the format; do not renumber.
@@ -76,6 +78,15 @@ func EncodeCommand(dst []byte, c Command) ([]byte, error) {
 }
 
 func appendCommand(dst []byte, c Command) []byte {
+	start := len(dst)
+	if dst = appendVersion1(dst, c); hasTokenBuckets(c) {
+		dst[start] = commandVersion2
+		dst = appendTokenBuckets(dst, *tokenBucketsOf(c))
+	}
+	return dst
+}
+
+func appendVersion1(dst []byte, c Command) []byte {
 	switch c := c.(type) {
 	case *Enqueue:
 		return c.append(appendHead(dst, tagEnqueue, c.Stamp))
@@ -106,8 +117,9 @@ func DecodeCommand(b []byte) (Command, error) { return decodeCommand(b, nil) }
 // decodeCommand uses slab for the first messages.
 func decodeCommand(b []byte, slab []Message) (Command, error) {
 	d := decoder{b: b, slab: slab}
-	if v := d.byte(); d.err == nil && v != commandVersion {
-		return nil, formatErrorf("command version %d: this binary reads version %d", v, commandVersion)
+	version := d.byte()
+	if d.err == nil && version != commandVersion && version != commandVersion2 {
+		return nil, formatErrorf("command version %d: this binary reads up to version %d", version, commandVersion2)
 	}
 	tag := d.byte()
 	stamp := Stamp(d.uint("stamp", uint64(MaxStamp)))
@@ -127,6 +139,9 @@ func decodeCommand(b []byte, slab []Message) (Command, error) {
 		c = d.retention(stamp)
 	default:
 		d.failf("command tag %d is unknown", tag)
+	}
+	if version == commandVersion2 {
+		d.tokenBuckets(c)
 	}
 	if err := d.finish(); err != nil {
 		return nil, err

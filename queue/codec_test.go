@@ -128,6 +128,9 @@ func variants() map[string]Command {
 			Unmatched: &UnmatchedChange{Group: 2, Recover: []Address{7, 300}, KeepBytes: 9}},
 		"enqueue_latest":   &Enqueue{Stamp: at, Publishes: []Publish{{Latest: at + Hour, Messages: []Message{{}}}}},
 		"retention_remove": &Retention{Stamp: at, Remove: []Address{7, 300}},
+		"ack_tokens": &Ack{Stamp: at, Group: 5, Epoch: 7, Ranges: []AddressRange{{1, 1}},
+			Buckets: []TokenBucket{{Version: 1, End: at}, fullTokenBucket()}},
+		"expire_tokens": &Expire{Stamp: at, Group: 5, Epoch: 7, Buckets: []TokenBucket{fullTokenBucket()}},
 		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64,
 			ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
 	}
@@ -217,7 +220,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 		text string
 	}{
 		{"nothing", nil, "ends early"},
-		{"a newer version", []byte{2, tagAck, 0}, "command version 2: this binary reads version 1"},
+		{"a newer version", []byte{3, tagAck, 0}, "command version 3: this binary reads up to version 2"},
 		{"version 0", []byte{0, tagAck, 0}, "command version 0"},
 		{"tag 0", []byte{1, 0, 0}, "tag 0 is unknown"},
 		{"tag 7", []byte{1, 7, 0}, "tag 7 is unknown"},

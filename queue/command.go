@@ -55,6 +55,8 @@ type Ack struct {
 	Group  GroupID
 	Epoch  Epoch
 	Ranges []AddressRange // at most MaxHousekeeping addresses in all
+	// Buckets are stored unless the whole command is refused.
+	Buckets []TokenBucket
 }
 
 // GroupOp is what a Group command does. Part of the format; do not renumber.
@@ -137,6 +139,7 @@ type Expire struct {
 	Group   GroupID
 	Epoch   Epoch
 	Entries []ExpireEntry // at most MaxHousekeeping
+	Buckets []TokenBucket // as in Ack; with them Entries may be empty
 }
 
 // Home gives a group to a replica: epoch + 1. Refused unless the group's home and epoch are the expected ones.

@@ -71,6 +71,12 @@ func DescribeKey(key []byte) string {
 		return "import"
 	case kindUnmatched:
 		return fmt.Sprintf("unmatched @%d", last)
+	case kindTokens:
+		return fmt.Sprintf("token-bucket group=%d key=%016x", first, last)
+	case kindTokensAge:
+		return fmt.Sprintf("token-bucket-age end=%d group=%d key=%016x", first, tokensNameOf(key).group, last)
+	case kindHold:
+		return fmt.Sprintf("hold group=%d key=%016x", first, last)
 	case kindUnseen:
 		return fmt.Sprintf("unseen @%d", last)
 	case kindPriority:
@@ -142,6 +148,8 @@ func describeRecord(kind byte, value []byte) string {
 		return describeFields(decoded((*unmatchedEntry).decode, value))
 	case kindSchedule:
 		return describeFields(decoded((*Schedule).decode, value))
+	case kindTokens:
+		return describeFields(decoded((*TokenBucket).decode, value))
 	case kindImport:
 		return describeFields(decoded((*importValue).decode, value))
 	}

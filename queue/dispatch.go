@@ -72,6 +72,9 @@ func (p *Publish) Level() (level uint32) {
 
 // levelOf returns the format level below which apply refuses a command.
 func levelOf(c Command) (level uint32) {
+	if hasTokenBuckets(c) {
+		return LevelKeep
+	}
 	switch c := c.(type) {
 	case *Enqueue:
 		for i := range c.Publishes {
@@ -102,7 +105,7 @@ func pairNeedsKeep(key, value []byte) bool {
 		h, err := readHead(value)
 		return err == nil && h.recipient.group != 0
 	}
-	return key[0] == kindUnmatched
+	return key[0] >= kindUnmatched && key[0] <= kindHold
 }
 
 // pairNeedsLimits reports whether only a shard from LevelLimits on can have stored a pair.

@@ -15,9 +15,9 @@ const (
 	maxForget = 1024
 )
 
-// agedBounds are lower bounds of the times in the three indexes by age. A search begins there, because a search from
+// agedBounds are lower bounds of the times in the indexes by age. A search begins there, because a search from
 // the beginning would walk over all that was forgotten since the last compaction.
-type agedBounds struct{ dedups, operations, uses Stamp }
+type agedBounds struct{ dedups, operations, uses, tokens Stamp }
 
 // overdue says whether a command would forget something at a time.
 func (k *housekeeper) overdue(now Stamp) bool {
@@ -32,6 +32,7 @@ func (k *housekeeper) overdue(now Stamp) bool {
 		return found
 	}
 	return holds(kindDedupAge, k.aged.dedups, now) || holds(kindOpAge, k.aged.operations, now) ||
+		holds(kindTokensAge, k.aged.tokens, now) ||
 		now > producerIdle && holds(kindProducerUse, k.aged.uses, now-producerIdle)
 }
 
@@ -50,6 +51,7 @@ func (t *tx) forget() {
 	if !t.clamped {
 		t.forgetDedups()
 		t.forgetOps()
+		t.forgetTokenBuckets()
 	}
 	t.noteExpiries()
 	t.forgetProducers()
@@ -61,6 +63,9 @@ func (t *tx) noteExpiries() {
 	s, clock := t.s, t.meta.Clock
 	if len(t.dedups) > 0 {
 		s.dedupFrom = min(s.dedupFrom, clock+Stamp(t.meta.Options.DedupMs))
+	}
+	if len(t.tokens) > 0 {
+		s.tokensFrom = min(s.tokensFrom, t.tokensFrom)
 	}
 	s.opFrom = min(s.opFrom, clock+opKept)
 }

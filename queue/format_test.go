@@ -71,6 +71,7 @@ func storedValues(t testing.TB) map[string][]byte {
 	keeping.UnmatchedKept, keeping.backlog = UnmatchedCounts{8, 9, 10}, unmatchedBacklog{11, 12, 13, 14}
 	keeping.evictedTo, keeping.returnedTo = 15, 16
 	return map[string][]byte{
+		"tokens":        new(fullTokenBucket()).encode(nil),
 		"meta6":         keeping.encode(nil),
 		"unmatched":     (&unmatchedEntry{letter: true, size: 300, published: 1_764_457_200_123}).encode(nil),
 		"message_only":  messageValue(t, fullMessage(), messageHead{stamp: 7, recipient: recipient{2, 5}}),
@@ -104,6 +105,12 @@ func storedValues(t testing.TB) map[string][]byte {
 	}
 }
 
+func fullTokenBucket() TokenBucket {
+	const at = 1_764_457_200_123
+	return TokenBucket{Hash: KeyHash([]byte("k")), Version: 7, End: at + 2*Hour, At: at, FullAt: at + Hour,
+		IntervalNs: 3600e9, HeldUntil: at + 5000, Key: []byte("k"), Address: 300}
+}
+
 func fullMessage() *Message {
 	return &Message{Key: []byte("k"), Headers: []Header{{Name: "a", Value: []byte{1, 2}}, {Name: "b"}}, Body: []byte("first")}
 }
@@ -123,6 +130,10 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 	switch kind {
 	case "priority":
 		var v priorityBits
+		err := v.decode(b)
+		return v.encode(nil), err
+	case "tokens":
+		var v TokenBucket
 		err := v.decode(b)
 		return v.encode(nil), err
 	case "unmatched":
@@ -309,7 +320,8 @@ func keysInOrder() [][]byte {
 		appendPriorityKey(nil, 9, 2),
 		appendScheduleKey(nil, "a"),
 		appendScheduleKey(nil, "nightly"),
-		appendUnmatchedKey(nil, 5), {kindEnd},
+		appendUnmatchedKey(nil, 5), tokensName{1, 2}.key(nil, kindTokens), tokensName{1, 2}.ageKey(nil, 9),
+		tokensName{1, 2}.key(nil, kindHold), {kindEnd},
 	}
 }
 

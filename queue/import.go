@@ -213,7 +213,7 @@ func (s *QueueStateMachine) deriveLocked(allDedups bool) {
 		s.gone = loadRangeSet(s.shard, goneSet)
 	}
 	s.producers = make(map[Producer]*producerValue)
-	s.dedupFrom, s.opFrom, s.useFrom = 0, 0, 0
+	s.dedupFrom, s.opFrom, s.tokensFrom, s.useFrom = 0, 0, 0, 0
 	s.tail = bucketCount{}
 	s.aged = agedBounds{}
 	s.expiry.reset(s.meta.unreadTo())

@@ -32,7 +32,10 @@ const (
 	kindPriority    = 0x15 // priority, bucket of bucketSize addresses
 	kindSchedule    = 0x16 // name
 	kindUnmatched   = 0x17 // address
-	kindEnd         = 0x18 // above all keys
+	kindTokens      = 0x18 // group id, hash of the key
+	kindTokensAge   = 0x19 // end, group id, hash
+	kindHold        = 0x1a // group id, hash: the token buckets that have a hold
+	kindEnd         = 0x1b // above all keys
 )
 
 // The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.

@@ -17,8 +17,8 @@ const LevelCollect = 7
 // schedules.
 const LevelLimits = LevelCollect
 
-// LevelKeep is the format level from which on a work queue keeps the messages that no group matches, and a dead letter
-// returns whole.
+// LevelKeep is the format level from which on a work queue keeps the messages that no group matches, a dead letter
+// returns whole, and holds and long rates are stored.
 const LevelKeep = 8
 
 // MaxFormatLevel returns the highest format level that this version can apply.

@@ -226,4 +226,6 @@ type Applied struct {
 	Groups   []GroupID // groups created, deleted, reset, configured, or given a home
 	// Schedules says that a schedule was put or deleted.
 	Schedules bool
+	// Rescheduled says that a delayed message was cancelled, or got another time.
+	Rescheduled bool
 }

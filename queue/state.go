@@ -58,7 +58,7 @@ type Options struct {
 // group's numbered dead letters; (10) from the first stored message up to meta.mapped an address is either stored or
 // gone; (11) an unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no
 // other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants; (15) meta counts
-// the entries of the unmatched index, and each has a stored message.
+// the entries of the unmatched index, and each has a stored message; (16) token buckets agree with their indexes.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options
@@ -81,8 +81,8 @@ type QueueStateMachine struct {
 
 	producers map[Producer]*producerValue
 	tail      bucketCount // a count record that is up to date, if known: that of the newest messages, mostly
-	// Lower bounds of the least expiry of dedup ids and operations, and of the oldest use of a producer.
-	dedupFrom, opFrom, useFrom Stamp
+	// Lower bounds of the least expiry of dedup ids, operations and token buckets, and of the oldest use of a producer.
+	dedupFrom, opFrom, tokensFrom, useFrom Stamp
 	// last is the applied event of the last command.
 	last   Applied
 	broken error
@@ -326,6 +326,9 @@ type tx struct {
 	unmatched map[*Message]bool     // of this command; false for a dead letter, which needs room all the same
 	newDedups int64                 // stored less forgotten
 
+	tokens     map[tokensName]bool // stored by this command
+	tokensFrom Stamp               // their least end
+
 	goneCursor *rangeCursor
 	cursors    []groupCursor
 	event      Applied
@@ -399,7 +402,7 @@ func (t *tx) commit() {
 	} else {
 		s.expiry.apply(&t.lives)
 	}
-	s.aged = agedBounds{dedups: s.dedupFrom, operations: s.opFrom, uses: s.useFrom}
+	s.aged = agedBounds{dedups: s.dedupFrom, operations: s.opFrom, uses: s.useFrom, tokens: s.tokensFrom}
 	s.meta, s.tail, s.imp = t.meta, t.tail, t.imp
 	s.dedups.n += t.newDedups
 	if t.gone != nil {

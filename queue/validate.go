@@ -290,7 +290,7 @@ func (c *Ack) validate() *code.Error {
 			return tooMany(total, "Ranges")
 		}
 	}
-	return nil
+	return validateTokenBuckets(c.Buckets)
 }
 
 func tooMany(n uint64, field string) *code.Error {
@@ -346,7 +346,7 @@ func (c *Expire) validate() *code.Error {
 	if err := firstRefusal(stampBound("Stamp", c.Stamp), realGroup(c.Group)); err != nil {
 		return err
 	}
-	if len(c.Entries) == 0 {
+	if len(c.Entries) == 0 && len(c.Buckets) == 0 {
 		return code.New(code.BatchEmpty, "Entries is empty")
 	}
 	if len(c.Entries) > MaxHousekeeping {
@@ -357,7 +357,7 @@ func (c *Expire) validate() *code.Error {
 			return within(err, "Entries[%d]", i)
 		}
 	}
-	return nil
+	return validateTokenBuckets(c.Buckets)
 }
 
 func (e *ExpireEntry) validate() *code.Error {

@@ -38,6 +38,7 @@ var keyShapes = [256]struct{ least, most int }{
 	kindDone: {18, 18}, kindRetry: {17, 17}, kindLease: {17, 17}, kindDead: {17, 17}, kindOp: {9, 9}, kindOpAge: {17, 17},
 	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1}, kindUnseen: {9, 9}, kindPriority: {10, 10},
 	kindSchedule: {2, 1 + MaxNameBytes}, kindUnmatched: {9, 9},
+	kindTokens: {17, 17}, kindTokensAge: {25, 25}, kindHold: {17, 17},
 }
 
 func verifyValue(key, value []byte) error {
@@ -83,6 +84,8 @@ func verifyValue(key, value []byte) error {
 		return new(Schedule).decode(value)
 	case kindUnmatched:
 		return new(unmatchedEntry).decode(value)
+	case kindTokens:
+		return new(TokenBucket).decode(value)
 	case kindPriority:
 		return verifyPriority(key, value)
 	}

@@ -69,6 +69,9 @@ func (l *Ledger) ackEarlier(r Receipt, patient bool, by ref, at moment) (code.Co
 	if e == nil {
 		return code.StaleOwner, err
 	}
+	if e.resolved() {
+		l.limits.spendForgotten(e.flow, at.now)
+	}
 	return l.ackEntry(e, patient, by, at.now), nil
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxBuckets bounds the buckets of a group's keys.
+	// maxBuckets bounds the buckets of a group's keys that differ from the stored ones.
 	maxBuckets = 131_072
 	// defaultBurst is the time whose tokens a bucket holds if its rate names no burst.
 	defaultBurst = 100 * time.Millisecond
@@ -64,14 +64,26 @@ func (p pace) convert(old pace, fullAt, now time.Duration) time.Duration {
 type bucket struct {
 	fullAt, heldUntil time.Duration
 
+	hold *holdOrigin // nil: unknown
+
+	version uint64        // of the last change
+	unsaved uint64        // the version that the state must get; 0: none
+	kept    time.Duration // the latest end of a version that the state may have
+
 	key  flowKey
 	slot int
+}
+
+// holdOrigin is the message whose release has set a hold.
+type holdOrigin struct {
+	key     []byte
+	address queue.Address
 }
 
 func (b *bucket) index() *int { return &b.slot }
 
 // end is when the bucket can be forgotten.
-func (b *bucket) end() time.Duration { return max(b.fullAt, b.heldUntil) }
+func (b *bucket) end() time.Duration { return max(b.fullAt, b.heldUntil, b.kept) }
 
 func (b *bucket) room(p pace, now time.Duration) int {
 	if now < b.heldUntil {
@@ -84,7 +96,7 @@ func (b *bucket) opensAt(p pace) time.Duration { return max(b.fullAt-p.slack, b.
 
 func (b *bucket) spend(p pace, now time.Duration) { b.fullAt = max(b.fullAt, now) + p.interval }
 
-// limiter is the buckets and holds of one group. It lives in memory only.
+// limiter is the buckets and holds of one group. See bucketstore.go for those that outlive it.
 type limiter struct {
 	limits     queue.Limits
 	partitions uint32
@@ -96,6 +108,9 @@ type limiter struct {
 	keys    map[flowKey]*bucket
 	byEnd   indexHeap[*bucket]
 	onEvict func() // may be nil
+
+	version uint64 // the greatest of any bucket
+	store   bucketStore
 }
 
 // newLimiter gives each bucket one token, since an earlier home may have spent the others.
@@ -112,6 +127,7 @@ func (t *limiter) set(limits queue.Limits, now time.Duration) {
 	group, key := paceOf(limits.Rate, t.partitions), paceOf(limits.RatePerKey, 1)
 	t.group.fullAt = group.convert(t.groupPace, t.group.fullAt, now)
 	if key != t.keyPace {
+		t.store.cache = nil
 		t.unknown.fullAt = key.convert(t.keyPace, t.unknown.fullAt, now)
 		for _, b := range t.keys {
 			b.fullAt = key.convert(t.keyPace, b.fullAt, now)
@@ -135,11 +151,14 @@ func (t *limiter) room(now time.Duration) int { return t.group.room(t.groupPace,
 func (t *limiter) opensAt() time.Duration { return t.group.opensAt(t.groupPace) }
 
 // byKey says whether some key may be closed.
-func (t *limiter) byKey() bool { return t.limits.PerKey() || len(t.keys) > 0 }
+func (t *limiter) byKey() bool { return t.limits.PerKey() || len(t.keys) > 0 || t.store.hasKeys }
 
 func (t *limiter) bucketOf(key flowKey) *bucket {
 	if b := t.keys[key]; b != nil {
 		return b
+	}
+	if t.store.hasKeys && key != 0 {
+		return t.stored(key)
 	}
 	return &t.unknown
 }
@@ -167,34 +186,60 @@ func (t *limiter) keyOpensAt(key flowKey, out int) time.Duration {
 
 // spend takes the tokens of one hand-out.
 func (t *limiter) spend(key flowKey, now time.Duration) {
-	t.group.spend(t.groupPace, now)
+	if t.group.spend(t.groupPace, now); isLong(t.limits.Rate) {
+		t.touch(&t.group)
+	}
 	if key != 0 && t.keyPace.interval != 0 {
-		t.change(key, now, func(b *bucket) { b.spend(t.keyPace, now) })
+		t.change(key, t.savesKeys(), now, func(b *bucket) { b.spend(t.keyPace, now) })
 	}
 }
 
 // refund returns the tokens of a hand-out that has reached no consumer.
-func (t *limiter) refund(key flowKey) {
-	t.group.fullAt -= t.groupPace.interval
-	if b := t.keys[key]; b != nil {
-		b.fullAt -= t.keyPace.interval
+func (t *limiter) refund(key flowKey, now time.Duration) {
+	if t.group.fullAt -= t.groupPace.interval; isLong(t.limits.Rate) {
+		t.touch(&t.group)
+	}
+	if key != 0 && t.keyPace.interval != 0 {
+		t.change(key, t.savesKeys(), now, func(b *bucket) { b.fullAt -= t.keyPace.interval })
+	}
+}
+
+// hold closes a key, or with key 0 the group. It never ends a longer hold.
+func (t *limiter) hold(key flowKey, origin *holdOrigin, until, now time.Duration) {
+	t.change(key, true, now, func(b *bucket) {
+		if until > b.heldUntil {
+			b.heldUntil, b.hold = until, origin
+		}
+	})
+}
+
+// change edits the bucket of a key, or with key 0 that of the group. save says that the state must get the change.
+func (t *limiter) change(key flowKey, save bool, now time.Duration, edit func(*bucket)) {
+	b := t.changed(key)
+	if b == nil {
+		b = t.add(key, now)
+	}
+	if edit(b); save {
+		t.touch(b)
+	} else {
+		t.version++
+		b.version = t.version
+	}
+	if key != 0 {
 		t.byEnd.fix(b)
 	}
 }
 
-func (t *limiter) holdGroup(until time.Duration) { t.group.heldUntil = max(t.group.heldUntil, until) }
-
-func (t *limiter) holdKey(key flowKey, until, now time.Duration) {
-	t.change(key, now, func(b *bucket) { b.heldUntil = max(b.heldUntil, until) })
+// changed returns the group's bucket for key 0, or a key's bucket that differs from the stored one; else nil.
+func (t *limiter) changed(key flowKey) *bucket {
+	if key == 0 {
+		return &t.group
+	}
+	return t.keys[key]
 }
 
-// change edits the bucket of a key. Beyond maxBuckets the fullest of the others goes.
-func (t *limiter) change(key flowKey, now time.Duration, edit func(*bucket)) {
-	if b := t.keys[key]; b != nil {
-		edit(b)
-		t.byEnd.fix(b)
-		return
-	}
+// add takes the bucket of a key into memory. Beyond maxBuckets the fullest of the others goes.
+func (t *limiter) add(key flowKey, now time.Duration) *bucket {
 	if t.forgetFull(now); len(t.keys) >= maxBuckets {
 		if t.forget(t.byEnd.peek()); t.onEvict != nil {
 			t.onEvict()
@@ -203,10 +248,11 @@ func (t *limiter) change(key flowKey, now time.Duration, edit func(*bucket)) {
 	if t.keys == nil {
 		t.keys = map[flowKey]*bucket{}
 	}
-	b := &bucket{fullAt: t.unknown.fullAt, key: key}
-	edit(b)
-	t.keys[key] = b
+	b := new(*t.bucketOf(key))
+	b.key, t.keys[key] = key, b
 	t.byEnd.add(b)
+	delete(t.store.cache, key)
+	return b
 }
 
 func (t *limiter) forgetFull(now time.Duration) {
@@ -222,14 +268,18 @@ func (t *limiter) forget(b *bucket) {
 
 // trim forgets full buckets, and gives back the room of a burst of keys.
 func (t *limiter) trim(now time.Duration) {
+	t.store.trim(now)
 	if t.forgetFull(now); cap(t.byEnd.items) > 4*max(len(t.keys), shortPage) {
 		t.keys, t.byEnd.items = maps.Collect(maps.All(t.keys)), refit(t.byEnd.items)
 	}
 }
 
-// matters says whether a new limiter would differ noticeably: by tokens that are spent, by a hold, or by a burst that
-// takes more than a second to come back.
+// matters says whether a new limiter would differ noticeably: by spent tokens or a hold that the state lacks, or by a
+// burst that takes more than a second to come back.
 func (t *limiter) matters(now time.Duration) bool {
 	t.forgetFull(now)
-	return t.group.end() > now || len(t.keys) > 0 || max(t.groupPace.slack, t.keyPace.slack) > time.Second
+	g := &t.group
+	return len(t.keys) > 0 || g.unsaved != 0 && g.end() > now ||
+		!t.isStored(t.limits.Rate) && (g.fullAt > now || t.groupPace.slack > time.Second) ||
+		!t.isStored(t.limits.RatePerKey) && t.keyPace.slack > time.Second
 }

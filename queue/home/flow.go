@@ -1,9 +1,10 @@
 package home
 
 import (
-	"hash/maphash"
 	"slices"
 	"time"
+
+	"github.com/tierq/tierq/queue"
 )
 
 const (
@@ -18,14 +19,7 @@ const (
 // flowKey is the hash of a message's key; 0: the message has none. Keys with equal hashes are served as one key.
 type flowKey uint64
 
-var flowSeed = maphash.MakeSeed()
-
-func flowKeyOf(key []byte) flowKey {
-	if len(key) == 0 {
-		return 0
-	}
-	return flowKey(max(maphash.Bytes(flowSeed, key), 1))
-}
+func flowKeyOf(key []byte) flowKey { return flowKey(queue.KeyHash(key)) }
 
 // flow is one key of a fair group, while the key has leases, recent hand-outs, or messages that were set aside.
 type flow struct {

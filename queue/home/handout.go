@@ -230,7 +230,7 @@ func (l *Ledger) undo(ds []Delivery, now time.Duration) {
 			continue
 		}
 		l.counters.handed--
-		if l.refund(e); l.unrecorded(e) {
+		if l.refund(e, now); l.unrecorded(e) {
 			l.giveBack(e, 0)
 		} else {
 			l.decide(e, queue.ExpireEntry{Kind: queue.ExpireRelease, Attempts: e.attempts}, now).own = true

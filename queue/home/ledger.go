@@ -148,6 +148,9 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	for _, f := range setup {
 		f(l)
 	}
+	if err := l.limits.restore(r, g, moment{now, stamp}); err != nil {
+		return l, err
+	}
 	return l, l.readRetrying(g, now, stamp)
 }
 

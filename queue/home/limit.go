@@ -63,10 +63,10 @@ func (l *Ledger) nextKeyOpens() time.Duration {
 }
 
 // refund returns the tokens of a lease that has reached no consumer. A claimed or inherited lease has spent none.
-func (l *Ledger) refund(e *entry) {
+func (l *Ledger) refund(e *entry, now time.Duration) {
 	if e.paid {
 		e.paid = false
-		l.limits.refund(e.flow)
+		l.limits.refund(e.flow, now)
 	}
 }
 
@@ -117,7 +117,7 @@ type Throttle struct {
 }
 
 // Throttle tells what holds up the ready messages of a key; nil stands for messages without a key. A group that nobody
-// has used at this home has no limit in force. Errors are those of Ack.
+// has used at this home has only its stored limits in force. Errors are those of Ack.
 func (k *Keeper) Throttle(group string, key []byte) (Throttle, error) {
 	g, err := k.group(group)
 	if err != nil {
@@ -125,10 +125,13 @@ func (k *Keeper) Throttle(group string, key []byte) (Throttle, error) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err := g.enter(); err != nil || g.led == nil {
+	if err := g.enter(); err != nil {
 		return Throttle{}, err
 	}
 	l, now := g.led, k.o.Boot()
+	if l == nil {
+		return g.storedThrottle(key, now), nil
+	}
 	t := l.throttle(key, now)
 	if l.beginTake(now); len(l.levels.inOrder) > 1 {
 		e, err := l.peek(now, k.o.Stamp())
@@ -139,6 +142,21 @@ func (k *Keeper) Throttle(group string, key []byte) (Throttle, error) {
 		}
 	}
 	return t, nil
+}
+
+// storedThrottle is Throttle at a home that has no ledger yet.
+func (g *group) storedThrottle(key []byte, now time.Duration) Throttle {
+	r, stamp := g.k.o.Reader, g.k.o.Stamp()
+	if stamp == 0 {
+		return Throttle{}
+	}
+	o := r.Meta().Options
+	l := Ledger{keyed: o.Ordering == queue.OrderKey || g.info.Config.ByKey()}
+	l.limits = newLimiter(g.info.Config.Limits, o.Partitions, now)
+	if err := l.limits.restore(r, g.info, moment{now, stamp}); err != nil {
+		g.fault(err)
+	}
+	return l.throttle(key, now)
 }
 
 func (l *Ledger) throttle(key []byte, now time.Duration) Throttle {

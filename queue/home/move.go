@@ -73,7 +73,7 @@ func (g *group) move(ctx context.Context, to queue.ReplicaID) error {
 		Stamp: g.k.o.Stamp(), Group: g.id, ExpectedHome: g.k.o.Self, ExpectedEpoch: epoch, NewHome: to, Released: released,
 	}
 	g.mu.Unlock()
-	res, err := g.carryHome(ctx, cmd)
+	res, err := g.carryAlone(ctx, cmd, "the move of the group may still happen: ask for its home")
 	g.mu.Lock()
 	g.seen.Store(0)
 	if err != nil {
@@ -105,6 +105,9 @@ func (g *group) drain(ctx context.Context) {
 	g.led.leaving = true
 	// Whatever ends the wait, the move goes on: an unresolved command is fenced by the new epoch.
 	_ = g.await(ctx, false, func() (bool, error) { return g.led == nil || g.led.idle(), nil })
+	if g.led != nil {
+		_ = g.saveLimits(ctx, g.led.limits.unsavedKeys()...)
+	}
 }
 
 // idle says whether no command of the ledger is waiting or in flight, and every lease is recorded.
@@ -112,9 +115,9 @@ func (l *Ledger) idle() bool {
 	return l.acks.inFlight+l.expires.inFlight+len(l.acks.waiting)+len(l.expires.waiting) == 0 && l.ages.oldest == nil
 }
 
-// carryHome proposes a Home until its outcome is known or ctx ends. Home names what it expects, so a late copy is
-// harmless.
-func (g *group) carryHome(ctx context.Context, cmd *queue.Home) (queue.Result, error) {
+// carryAlone proposes a command whose late copy is harmless, until its outcome is known or ctx ends. maybe is the text
+// of the error after an unknown outcome.
+func (g *group) carryAlone(ctx context.Context, cmd queue.Command, maybe string) (queue.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	unknown := false
@@ -131,7 +134,7 @@ func (g *group) carryHome(ctx context.Context, cmd *queue.Home) (queue.Result, e
 		case <-g.k.ctx.Done():
 		}
 		if unknown {
-			return res, code.Maybe(code.QuorumLost, err, "the move of the group may still happen: ask for its home")
+			return res, code.Maybe(code.QuorumLost, err, "%s", maybe)
 		}
 		return res, &code.Error{Code: codeOr(err, code.Unavailable), Effect: code.EffectNone, Cause: err}
 	}

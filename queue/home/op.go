@@ -112,6 +112,7 @@ func (o *op) leave(c *call) {
 // batch is one proposed command and what it decides.
 type batch struct {
 	command queue.Command
+	buckets []queue.TokenBucket // those of command
 	from    *batcher
 	ops     []*op // in the order of the command's items
 	maybe   bool  // an attempt ended with an unknown outcome: an earlier copy may have been applied

@@ -33,7 +33,7 @@ func TestEachPartitionGetsItsShareOfTheRate(t *testing.T) {
 			for end := r.boot() + 10*time.Second; r.boot() < end; {
 				got += len(get(t, k, ReceiveRequest{Max: 100, Wait: time.Second}))
 			}
-			require.EqualValues(t, 1+1000/partitions, got)
+			require.EqualValues(t, (1010+partitions-1)/partitions, got, "a new group has its burst")
 			pass(time.Minute)
 			require.Len(t, get(t, k, ReceiveRequest{Max: 100}), int(10/partitions), "the burst")
 		})
@@ -71,7 +71,8 @@ func TestOnlyAHandOutThatWasSentSpendsAToken(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], atRate(1, time.Hour, 5))
 		r.send(3)
-		ds := get(t, k, ReceiveRequest{Max: 10})
+		k = r.replicas[0].restart()
+		ds := get(t, k, ReceiveRequest{Max: 10, Wait: MaxWait})
 		require.Len(t, ds, 1, "a new home has one token")
 		releaseWith(t, k, ReleaseOptions{Unsent: true}, ds...)
 		require.Len(t, get(t, k, ReceiveRequest{Max: 10}), 1)

@@ -61,6 +61,7 @@ func (l *Ledger) reinstate(r Receipt, why Purpose, at moment) (err error) {
 	default:
 		if !known {
 			e.lease, e.handed = r.Lease, at.now
+			l.limits.spendForgotten(e.flow, at.now)
 		}
 		counted := e.counted
 		l.lift(e)

@@ -25,7 +25,7 @@ const (
 type ReleaseOptions struct {
 	// Delay is when the messages may come again: 0 to LongestNackDelay. A delay is recorded, and outlives the home.
 	Delay time.Duration
-	// Hold needs a Delay of at most MaxHold. It never ends a longer hold, and it ends with the home.
+	// Hold needs a Delay of at most MaxHold. It never ends a longer hold, and it outlives the home.
 	Hold Hold
 	// Unsent says that no consumer has got the messages, so their tokens go back to the rates.
 	Unsent bool
@@ -65,7 +65,7 @@ func (k *Keeper) checkRelease(group string, o ReleaseOptions) error {
 }
 
 // release gives a message back without counting. Without a delay, a lease that apply has no record of, and never will,
-// is a matter of the ledger alone.
+// is a matter of the ledger alone, unless the state lacks the tokens that it has spent.
 func (l *Ledger) release(r Receipt, o ReleaseOptions, by ref, at moment) code.Code {
 	e, c := l.heldBy(r, at.now)
 	if c != 0 {
@@ -81,16 +81,13 @@ func (l *Ledger) release(r Receipt, o ReleaseOptions, by ref, at moment) code.Co
 		}
 		x.NotBefore = stampAfter(at.stamp, o.Delay)
 	}
-	switch {
-	case o.Hold == HoldGroup:
-		l.limits.holdGroup(at.now + o.Delay)
-	case o.Hold == HoldKey && e.flow != 0:
-		l.limits.holdKey(e.flow, at.now+o.Delay, at.now)
+	if l.limits.store.follow(at); o.Hold != HoldNothing {
+		l.holdFor(e, o, at.now)
 	}
 	if o.Unsent {
-		l.refund(e)
+		l.refund(e, at.now)
 	}
-	if o.Delay == 0 && l.unrecorded(e) {
+	if o.Delay == 0 && !l.limits.lacks(e.flow, at.now) && l.unrecorded(e) {
 		l.giveBack(e, 0)
 		return code.OK
 	}

@@ -28,6 +28,7 @@ const (
 // It reads a bounded number of pages; unread says that it stopped there, and the caller should come again.
 func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (e *entry, err error) {
 	l.unread, l.picked = false, now
+	l.limits.store.follow(moment{now, stamp})
 	l.reopen(now)
 	for _, lv := range l.levels.inOrder {
 		if l.flows != nil {
@@ -36,10 +37,10 @@ func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (e *entry, err error
 			e, err = l.pickOpen(lv, now, stamp)
 		}
 		if e != nil || err != nil {
-			break
+			return e, err
 		}
 	}
-	return e, err
+	return nil, l.limits.store.failure()
 }
 
 // pickOpen is the pick of one level in a group that is not fair. With key order it passes the heads of closed keys.

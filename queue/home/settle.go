@@ -181,7 +181,8 @@ func (l *Ledger) next(now time.Duration, stamp queue.Stamp) *batch {
 	if l.acks.due() <= now {
 		if b := l.acks.take(now); b != nil {
 			slices.SortFunc(b.ops, func(x, y *op) int { return cmp.Compare(x.address, y.address) })
-			b.command = &queue.Ack{Stamp: stamp, Group: l.id, Epoch: l.epoch, Ranges: ranges(b.ops)}
+			b.buckets = l.limits.exportFor(b.ops, moment{now, stamp})
+			b.command = &queue.Ack{Stamp: stamp, Group: l.id, Epoch: l.epoch, Ranges: ranges(b.ops), Buckets: b.buckets}
 			return b
 		}
 	}
@@ -192,7 +193,8 @@ func (l *Ledger) next(now time.Duration, stamp queue.Stamp) *batch {
 				entries[i] = o.expire
 				o.proposed()
 			}
-			b.command = &queue.Expire{Stamp: stamp, Group: l.id, Epoch: l.epoch, Entries: entries}
+			b.buckets = l.limits.exportFor(b.ops, moment{now, stamp})
+			b.command = &queue.Expire{Stamp: stamp, Group: l.id, Epoch: l.epoch, Entries: entries, Buckets: b.buckets}
 			return b
 		}
 	}
@@ -202,6 +204,7 @@ func (l *Ledger) next(now time.Duration, stamp queue.Stamp) *batch {
 // answered takes what apply said about a batch under this epoch.
 func (l *Ledger) answered(b *batch, res *queue.Result, now time.Duration, stamp queue.Stamp) error {
 	b.from.settled()
+	l.limits.saved(b.buckets)
 	var first error
 	var redriven []*entry
 	for i, o := range b.ops {

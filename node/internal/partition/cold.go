@@ -63,11 +63,12 @@ func (k *housekeeper) noteRest() {
 // noteClean takes an applied index at which the state had no chore.
 func (k *housekeeper) noteClean(applied queue.Index) error {
 	dedups, err := k.reader.DedupsEnd()
-	k.clean = resting{applied: applied, due: dedups}
+	buckets, bucketsErr := k.reader.TokenBucketsEnd()
+	k.clean = resting{applied: applied, due: earlier(dedups, buckets)}
 	if k.again != 0 {
-		k.clean.due = earlier(dedups, k.again+k.expiryLag())
+		k.clean.due = earlier(k.clean.due, k.again+k.expiryLag())
 	}
-	return err
+	return errors.Join(err, bucketsErr)
 }
 
 // earlier returns the earlier of two times, of which 0 is never.
@@ -187,5 +188,5 @@ func (p *Partition) Vigil(r api.Receive) (*Vigil, error) {
 	return v, nil
 }
 
-// Pacing says whether a home here has a spent rate or a hold, which are only in its memory.
+// Pacing says whether a home here has a spent rate or a hold that is only in its memory.
 func (p *Partition) Pacing() bool { return p.keeper.Pacing() }

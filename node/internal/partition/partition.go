@@ -48,6 +48,7 @@ type State interface {
 	CountDedups(canceled func() error) error
 	Overdue(now queue.Stamp) (bool, error)
 	DedupsEnd() (queue.Stamp, error)
+	TokenBucketsEnd() (queue.Stamp, error)
 	Freeze() *queue.Frozen
 	Importing() (queue.ImportProgress, bool)
 }
