@@ -391,8 +391,8 @@ bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, 
 	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
 
 .PHONY: bench-dispatch
-bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes, on a quiet machine
-	$(TEST_ALL) -count=1 -timeout=40m -run TestDispatch -v ./test/measure -args -dispatch=1000000
+bench-dispatch: ## limits and priorities behind 1,000,000 messages; twenty minutes, on a quiet machine
+	$(TEST_ALL) -count=1 -timeout=60m -run TestDispatch -v ./test/measure -args -dispatch=1000000
 	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
 
 .PHONY: bench-filters

@@ -54,27 +54,19 @@ func testAStuckKeyHoldsUpNoOther(t *testing.T) {
 	require.NotContains(t, typed("doctor q", ""), "look-ahead")
 }
 
-func TestMessagesThatFillTheLookAheadAreNamed(t *testing.T) {
+func TestManyDelayedMessagesStopNoOther(t *testing.T) {
 	testtier.Integration(t, "a large input")
-	fleettest.Run(t, testMessagesThatFillTheLookAheadAreNamed)
+	fleettest.Run(t, testManyDelayedMessagesStopNoOther)
 }
 
-func testMessagesThatFillTheLookAheadAreNamed(t *testing.T) {
+func testManyDelayedMessagesStopNoOther(t *testing.T) {
 	f := nodetest.New(t)
 	typed, await := onATerminal(t, f)
 	typed("queue create q --ordering key", "")
 	typed("group create q w", "")
 	typed("send q --lines --delay 1h", strings.Repeat("x\n", 132_000))
 	typed("send q urgent --key other", "")
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		typed("receive q --group w --wait 100ms", "")
-		assert.Regexp(c, `DEAD +RECEIVES +TEXT\nbeyond-look-ahead .* 1 +0 +132001 +0 +0 +0 +132000 +1 +0 +0 `+
-			`.*explain message 1,`, typed("group explain q w", ""))
-	}, time.Minute, 20*time.Millisecond)
-	require.Regexp(t, `\nbeyond-look-ahead +132001 `, typed("group explain q w 132001", ""))
-	await(`look-ahead +warn +q/w +nothing is ready, and 1 messages are blocked`, "doctor q --view rows")
-
-	typed("queue purge q --to 132000", "")
-	await(`\nw +1 +1 +0 +0 +0 +0 +0 `, "group lag q")
+	require.Regexp(t, `\nready +132001 `, typed("group explain q w 132001", ""))
 	require.Equal(t, "urgent\n", typed("receive q --group w --wait 20s", ""))
+	await(`\nleased .* 0 +1 +0 +132000 +0 `, "group explain q w")
 }

@@ -62,7 +62,7 @@ func (e *Hold) settling() *settling {
 type ReleaseOptions struct {
 	// Delay is when the messages come again. It is cut to the queue's MaxDelay, or to 12 h if that is more.
 	Delay time.Duration
-	// Hold lasts for Delay, which is cut to MaxHold. A hold never ends a longer one, and ends with the group's home.
+	// Hold lasts for Delay, which is cut to MaxHold. A hold never ends a longer one, and outlasts a failover.
 	Hold Scope
 }
 

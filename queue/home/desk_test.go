@@ -39,6 +39,9 @@ func (d *desk) do(c queue.Command) queue.Result {
 	if d.marks.noteLast(applied.Last); applied.Delayed {
 		d.marks.delayed.Add(1)
 	}
+	if applied.Rescheduled {
+		d.marks.moved.Add(1)
+	}
 	if applied.Redrive {
 		d.marks.disorder.Add(1)
 	}

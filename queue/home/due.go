@@ -45,7 +45,7 @@ func (l *Ledger) readDue(lv *level, now time.Duration, stamp queue.Stamp) error 
 	if c.sweep && c.at > stamp && now >= c.sweepFrom {
 		l.beginSweep(lv, now)
 	}
-	for stamp >= c.at && lv.due.size == 0 && l.mayRead(lv) {
+	for stamp >= c.at && lv.due.size == 0 && l.mayRead(lv, stamp) {
 		if l.dueBehind(lv) {
 			l.unread = true
 			return nil
@@ -57,9 +57,9 @@ func (l *Ledger) readDue(lv *level, now time.Duration, stamp queue.Stamp) error 
 	return nil
 }
 
-// dueBehind says whether a level's cursor crosses many due messages of other priorities, or of noisy and closed keys.
+// dueBehind says whether a level's cursor crosses many due messages of other priorities, or that cannot go.
 func (l *Ledger) dueBehind(lv *level) bool {
-	return lv.delays.barren >= behindAfter && (len(l.levels.inOrder) > 1 || lv.asides > 0)
+	return lv.delays.barren >= behindAfter && (len(l.levels.inOrder) > 1 || lv.crossing())
 }
 
 // beginSweep reads the due part of the index again. The sweep finds what the level's keys have listed, too.
@@ -67,6 +67,7 @@ func (l *Ledger) beginSweep(lv *level, now time.Duration) {
 	c := &lv.delays
 	c.sweep, c.sweepFrom, c.swept = false, now+sweepEvery+time.Duration(c.swept)*time.Millisecond, 0
 	c.rewind()
+	lv.waits.forgetDelayed()
 	l.flows.each(func(a *aside) {
 		if a.level == lv {
 			l.backlogs.clear(&a.due)

@@ -27,7 +27,8 @@ func (l *Ledger) setFair(on bool) (err error) {
 			}
 		}
 	default:
-		l.forgetAsides()
+		l.rescanListed()
+		l.flows.each(l.forgetAside)
 		for _, e := range l.tracked {
 			if e.place == placeAside {
 				l.lift(e)
@@ -60,20 +61,19 @@ func (l *Ledger) readKeys() error {
 	return nil
 }
 
-// forgetAsides empties the backlogs of noisy and closed keys, and turns the cursors back so that they find the messages
-// again.
-func (l *Ledger) forgetAsides() {
-	l.flows.each(func(a *aside) {
-		if !a.rest.empty() {
-			a.level.scan = min(a.level.scan, a.rest.least())
-		}
-		if !a.due.empty() {
-			a.level.delays.rewind()
-		}
-		l.backlogs.clear(&a.rest)
-		l.backlogs.clear(&a.due)
-		l.flows.tend(a)
-	})
+// forgetAside empties the backlogs of a noisy or closed key, and turns the cursors back so that they find the messages
+// again. Dropped messages need a rescan.
+func (l *Ledger) forgetAside(a *aside) {
+	if !a.rest.empty() {
+		a.level.scan = min(a.level.scan, a.rest.least())
+	}
+	if !a.due.empty() {
+		a.level.delays.rewind()
+	}
+	l.backlogs.clear(&a.rest)
+	l.backlogs.clear(&a.due)
+	a.dropped = 0
+	l.flows.tend(a)
 }
 
 // restrained says whether the messages of a key are set aside, because the key is noisy or closed.
@@ -115,16 +115,30 @@ func (l *Ledger) passOver(lv *level, d *queue.Deliverable, now time.Duration, st
 		l.flows.tend(a)
 	} else {
 		l.list(a, d.Address, d.Delayed())
+		l.closeIfSpent(a, now)
 	}
 	return true
 }
 
-func (l *Ledger) list(a *aside, address queue.Address, delayed bool) {
-	if delayed {
-		l.backlogs.push(&a.due, address)
-	} else {
-		l.backlogs.push(&a.rest, address)
+// closeIfSpent takes a key out of its level's turns if it may get no message now.
+func (l *Ledger) closeIfSpent(a *aside, now time.Duration) bool {
+	if !a.closed && l.keyRoom(a.flow.key, nil, now) == 0 {
+		l.flows.close(a, l.limits.keyOpensAt(a.flow.key, a.flow.out))
 	}
+	return a.closed
+}
+
+func (l *Ledger) list(a *aside, address queue.Address, delayed bool) {
+	to := &a.rest
+	if delayed {
+		to = &a.due
+	}
+	if a.dropped > 0 || !l.mayGrow(*to) {
+		a.dropped++
+		a.level.waits.drop(queue.MaxStamp)
+		return
+	}
+	l.backlogs.push(to, address)
 }
 
 // admitAside tracks a message of a noisy or closed key.
@@ -173,7 +187,10 @@ func (l *Ledger) pickFair(lv *level, now time.Duration, stamp queue.Stamp) (*ent
 		case err != nil:
 			return nil, err
 		case e == nil:
-			return l.pickNoisy(lv, now, stamp)
+			// The cursors may have paused for keys that turn out to be closed.
+			e, err = l.pickNoisy(lv, now, stamp)
+			l.unread = l.unread || e == nil && stamp != 0 && l.hasUnread(lv, stamp) && l.mayRead(lv, stamp)
+			return e, err
 		case !l.restrained(e.flow, now):
 			return e, nil
 		}
@@ -186,8 +203,7 @@ func (l *Ledger) pickNoisy(lv *level, now time.Duration, stamp queue.Stamp) (*en
 	for reads := 0; lv.noisy.Len() > 0; {
 		a := lv.noisy.peek()
 		switch e := a.entries.peek(); {
-		case l.keyRoom(a.flow.key, nil, now) == 0:
-			l.flows.close(a, l.limits.keyOpensAt(a.flow.key, a.flow.out))
+		case l.closeIfSpent(a, now):
 		case e != nil:
 			l.lift(e)
 			l.flows.picked = e

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,6 +38,7 @@ type aside struct {
 	entries entryHeap // tracked, by address
 	due     *backlog  // not tracked, and in the delayed index
 	rest    *backlog  // the others that are not tracked
+	dropped int       // in neither backlog: a rescan is due when the aside is empty
 
 	closed  bool // in flows.closed until opensAt; else in level.noisy
 	opensAt time.Duration
@@ -47,6 +49,17 @@ func (a *aside) index() *int { return &a.slot }
 
 // listed counts the messages that are not tracked.
 func (a *aside) listed() int { return a.due.count() + a.rest.count() }
+
+// size counts the messages, tracked or not.
+func (a *aside) size() int { return len(a.entries.items) + a.listed() + a.dropped }
+
+// first is the address of the message that goes next.
+func (a *aside) first() queue.Address {
+	if e := a.entries.peek(); e != nil {
+		return e.address
+	}
+	return cmp.Or(a.due, a.rest).head.first
+}
 
 func byAddress(a, b *entry) bool { return a.address < b.address }
 
@@ -170,6 +183,9 @@ func (s *flows) open(a *aside) {
 func (s *flows) tend(a *aside) {
 	if a.entries.peek() != nil || a.listed() > 0 {
 		return
+	}
+	if a.dropped > 0 {
+		a.level.waits.drop(0)
 	}
 	s.open(a)
 	a.level.noisy.remove(a)

@@ -27,7 +27,7 @@ const (
 	standby                      // another consumer is the active one
 	paused                       // the group or the queue is
 	gated                        // something is ready, but the home may not start deliveries
-	overtracked                  // the look-ahead is used up by retrying and blocked messages
+	overtracked                  // the budget is exhausted, and the group has its share of leases
 	reading                      // the end of what may be ready is not reached
 	overQuota                    // something is ready, but the tenant or the host holds all the leases that it may
 	recording                    // a failure or dead letter is being recorded, after which something may be ready
@@ -100,7 +100,7 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		return out, recording, nil
 	case l.unread:
 		return out, reading, nil
-	case l.full() || l.backlogs.lists > 0 && l.pressure() == exhausted:
+	case l.overBudget():
 		return out, overtracked, nil
 	}
 	return out, nothing, nil

@@ -88,20 +88,14 @@ func TestLeasesRunOutAfterARestartThatNobodyLooksAt(t *testing.T) {
 	})
 }
 
-func TestTheViewTellsOfAFullLookAhead(t *testing.T) {
+func TestAReceiveWaitsForTheReadPastDelayedMessages(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{Ordering: queue.OrderKey}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		id := r.create("g", r.replicas[0], queue.GroupConfig{})
 		r.send(2, func(m *queue.Message) { m.Key = []byte("hot") })
 		r.send(lookAhead+2*readAhead, func(m *queue.Message) { m.VisibleAt = r.stamp() + queue.Hour })
 		r.send(1, func(m *queue.Message) { m.Key = []byte("other") })
-		ds := get(t, k, ReceiveRequest{})
-		require.Empty(t, get(t, k, ReceiveRequest{Wait: time.Second}))
-		view := k.View(id)
-		require.True(t, view.Stalled)
-		require.Equal(t, []queue.Address{1}, view.Held)
-		require.True(t, k.Presences()[id].Stalled)
-
-		require.Equal(t, []code.Code{code.OK}, ack(t, k, ds[0].Receipt))
-		require.False(t, k.View(id).Stalled)
+		require.Equal(t, "h", keysOf(get(t, k, ReceiveRequest{})))
+		require.Equal(t, "o", keysOf(get(t, k, ReceiveRequest{Wait: time.Second})))
+		require.Equal(t, []queue.Address{1, lookAhead + 2*readAhead + 3}, k.View(id).Held)
 	})
 }

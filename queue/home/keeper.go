@@ -78,6 +78,9 @@ func (k *Keeper) Applied(a queue.Applied) {
 		k.repeatFirstRead() // A new leader drops reads without an answer until its first commit.
 	}
 	k.marks.noteLast(a.Last)
+	if a.Rescheduled {
+		k.marks.moved.Add(1)
+	}
 	if a.Delayed {
 		k.marks.delayed.Add(1)
 	}

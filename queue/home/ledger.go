@@ -9,9 +9,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Look-ahead bounds: how many messages a ledger remembers beside the leased ones before it stops reading ahead. What
-// is remembered is retrying, delayed at the head of a key, or behind such a head. Past the bound only what is
-// remembered is served until some of it is done.
+// Look-ahead bounds: how many messages a ledger remembers beside the leased ones. Past the bound it reads on only when
+// none of them is ready.
 const (
 	lookAheadKeyed = 16_384 // what the keys of a queue with key order share for the messages behind their heads
 	lookAhead      = 131_072
@@ -30,6 +29,7 @@ var redriveAhead = 2 * lookAhead // tests lower it
 type marks struct {
 	last     atomic.Uint64 // the greatest address assigned
 	delayed  atomic.Uint64 // +1 per change of the delayed index
+	moved    atomic.Uint64 // +1 when that change is a cancel or a new time
 	expired  atomic.Uint64 // +1 when messages were finished as expired
 	disorder atomic.Uint64 // +1 when messages became deliverable, or finished, out of order
 }
@@ -58,7 +58,7 @@ func (m *marks) noteLast(a queue.Address) {
 //  4. leased and every consumer's held are the numbers of live leases.
 //  5. A lease without a record is among the ages, in order of hand-out, unless a command for its message is unresolved.
 //  6. Every unfinished message below its level's scan is tracked, has expired, is in the delayed index above the
-//     level's due cursor, or is in the backlog of its key.
+//     level's due cursor, is in the backlog of its key or in the level's wait list, or awaits a rescan.
 //  7. In a fair group each key's count of leases is right, and what a key has set aside is in one heap: noisy or
 //     closed.
 type Ledger struct {
@@ -91,6 +91,9 @@ type Ledger struct {
 	levels     levels
 	chainShare int // lookAheadKeyed; tests lower it
 	backlogs   backlogs
+	bounds     waitBounds // usualBounds; tests lower them
+	spills     spills
+	keyRange   keyRange
 	limits     limiter
 	series     actSeries
 	closed     entryHeap // heads of closed keys, by the time at which the key opens
@@ -116,6 +119,7 @@ type Ledger struct {
 
 	disorderSeen uint64
 	delayedSeen  uint64
+	movedSeen    uint64
 	expiredSeen  uint64
 	unchecked    bool // some entry is
 	recheckFrom  time.Duration
@@ -131,7 +135,7 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	l := &Ledger{
 		reader: sourceOf(r), marks: m, random: random,
 		id: g.ID, epoch: g.Epoch, since: g.SinceEpoch, start: g.Start, cfg: policy(g.Config),
-		keyed: o.Ordering == queue.OrderKey, chainShare: lookAheadKeyed,
+		keyed: o.Ordering == queue.OrderKey, chainShare: lookAheadKeyed, bounds: usualBounds,
 		tracked: map[queue.Address]*entry{}, chains: map[string]*chain{}, holders: map[string]*consumer{},
 		closed: entryHeap{less: byDeadline, place: placeClosed},
 		leases: entryHeap{less: byDeadline, place: placeLeased},
@@ -140,7 +144,7 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	}
 	l.levels.at(0)
 	l.disorderSeen, l.delayedSeen = m.disorder.Load(), l.delayedMark()
-	l.expiredSeen = m.expired.Load()
+	l.expiredSeen, l.movedSeen = m.expired.Load(), m.moved.Load()
 	m.noteLast(r.Meta().Last)
 	if l.cfg.ByKey() && !l.keyed {
 		l.flows = newFlows()
@@ -167,11 +171,11 @@ func (l *Ledger) readRetrying(g queue.GroupInfo, now time.Duration, stamp queue.
 		}
 		for i := range page {
 			// With key order a message that is out blocks its key, so it is known before the scan meets the others.
-			if page[i].HasLease || !l.keyed && l.pressure() == relaxed {
+			if page[i].HasLease || !l.keyed && l.pressure() == relaxed && !l.full() {
 				l.admit(&page[i], true, now, stamp)
 			}
 		}
-		if next == 0 {
+		if next == 0 || l.full() && uint64(l.leased) >= g.Counters.Leased {
 			return nil
 		}
 		from = next
@@ -217,7 +221,9 @@ func (l *Ledger) discover(d *queue.Deliverable, now time.Duration, stamp queue.S
 func (l *Ledger) admit(d *queue.Deliverable, unmet bool, now time.Duration, stamp queue.Stamp) *entry {
 	e := l.track(d, stamp)
 	if l.keyed && len(d.Key) > 0 {
-		l.enchain(e, d.Key, unmet)
+		if l.enchain(e, d.Key, unmet); unmet {
+			l.hurryKey(e.flow)
+		}
 	}
 	if d.HasLease {
 		l.honour(e, d.Lease, now, stamp)

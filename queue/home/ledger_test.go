@@ -41,6 +41,7 @@ type ledgerWorld struct {
 	paced       paceRecord
 	prioritized bool // messages get priorities
 	chainShare  int
+	bounds      waitBounds
 }
 
 // worldState is a shard's state that applies commands.
@@ -75,7 +76,9 @@ func newLedgerWorld(t *rapid.T, open func(queue.QueueOptions) worldState) *ledge
 	}
 	w.cfg.EnsureDefaults()
 	w.cfg.JitterPermille = 0
-	w.commit(&queue.Retention{Stamp: w.stamp(), FormatLevel: queue.LevelLimits, Binding: true})
+	level := rapid.Uint32Range(queue.LevelLimits, queue.LevelKeep).Draw(t, "level")
+	w.commit(&queue.Retention{Stamp: w.stamp(), FormatLevel: level, Binding: true})
+	w.bounds = rapid.SampledFrom(append(tinyBounds, usualBounds)).Draw(t, "bounds")
 	w.prioritized = o.Ordering == queue.OrderNone && rapid.Bool().Draw(t, "priorities")
 	w.chainShare = rapid.SampledFrom([]int{1, 6, lookAheadKeyed}).Draw(t, "share of chains")
 	if rapid.IntRange(0, 2).Draw(t, "options") > 0 {
@@ -92,6 +95,7 @@ func (w *ledgerWorld) build() {
 	info, _ := w.state.Group(worldGroup)
 	l, err := newLedger(w.state, &w.marks, info, w.state.Meta().Options, func() uint64 { return 0 }, w.now, w.stamp())
 	require.NoError(w.t, err)
+	l.bounds = w.bounds
 	w.led, l.chainShare, w.paced = l, w.chainShare, paceRecord{held: map[string]time.Duration{}}
 }
 

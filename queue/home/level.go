@@ -26,10 +26,19 @@ type level struct {
 	pages  int           // read since the last take began
 	barren int           // pages of the scan in a row that brought nothing fresh
 	delays dueCursor
+
+	waits       waitList
+	scansNext   bool             // a slot of waits was read since the last page of the scan
+	rescanAfter queue.DelayedKey // what the two cursors must pass before a rescan that is due
 }
 
 // waiting counts the tracked messages that are ready or wait for a time.
 func (lv *level) waiting() int { return len(lv.timed.items) + lv.fresh.size + lv.due.size }
+
+// crossing says whether the cursors of a queue without key order may meet many messages that cannot go.
+func (lv *level) crossing() bool {
+	return lv.asides > 0 || lv.waits.inUse() || len(lv.timed.items) >= usualBounds.spillAfter
+}
 
 // hasReady says whether a tracked message or an open key could go without a read of the cursors.
 func (lv *level) hasReady(stamp queue.Stamp) bool {

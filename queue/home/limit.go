@@ -37,8 +37,13 @@ func (l *Ledger) keyWaits(e *entry) bool {
 	return limit != 0 && 2*l.keyLeases(e.flow, e.chain) >= limit
 }
 
-// reopen gives the keys whose time has come back to their levels.
+// reopen gives the keys whose time has come back to their levels; with never, all keys.
 func (l *Ledger) reopen(now time.Duration) {
+	if now == never {
+		for _, lv := range l.levels.inOrder {
+			lv.waits.hurryAll()
+		}
+	}
 	for e := l.closed.peek(); e != nil && e.deadline <= now; e = l.closed.peek() {
 		l.lift(e)
 		l.putBack(e)
@@ -81,14 +86,24 @@ func (l *Ledger) fillThrottled(v *queue.HomeView, now time.Duration, stamp queue
 	ready := map[flowKey]int{}
 	for _, e := range l.tracked {
 		switch {
-		case !e.isReady(stamp) || e.flow == 0:
+		case !e.isReady(stamp) || e.flow == 0 || e.place == placeAside:
 		case e.chain == nil:
 			ready[e.flow]++
-		case l.keyRoom(e.flow, e.chain, now) == 0:
+		case e.place == placeClosed && e.deadline > now, l.keyRoom(e.flow, e.chain, now) == 0:
 			v.Throttled++
 		}
 	}
-	l.flows.each(func(a *aside) { ready[a.flow.key] += a.listed() })
+	l.flows.each(func(a *aside) {
+		if a.closed && a.opensAt > now { // This spares the read of its bucket.
+			v.Throttled += uint64(a.size())
+		} else {
+			ready[a.flow.key] += a.size()
+		}
+	})
+	for _, lv := range l.levels.inOrder {
+		_, throttled := lv.waits.tally(stamp)
+		v.Throttled += uint64(throttled)
+	}
 	for key, n := range ready {
 		v.Throttled += uint64(max(n-l.keyRoom(key, nil, now), 0))
 	}

@@ -58,7 +58,7 @@ type Seen struct {
 	Head       queue.Address // the message of its key that goes first; 0: none, or itself
 	Ahead      bool          // not tracked, and the scan has not come to it
 	Noisy      bool          // it was set aside, as its key is noisy or closed
-	Full       bool          // the look-ahead is used up by retrying, delayed and blocked messages
+	Full       bool          // always false: waiting messages stop no home
 }
 
 // Look tells what the ledger knows about one message of a group. Errors are those of Ack.
@@ -85,7 +85,7 @@ func (l *Ledger) look(a queue.Address, now time.Duration, stamp queue.Stamp) See
 	if e == nil {
 		return l.lookUntracked(a)
 	}
-	s := Seen{Serving: true, Full: !l.mayRead(l.levelOf(e))}
+	s := Seen{Serving: true}
 	s.Tracked, s.Unresolved, s.Leased = true, !e.resolved(), e.live
 	if e.live {
 		s.Held = e.held(now)
@@ -104,7 +104,7 @@ func (l *Ledger) lookUntracked(a queue.Address) Seen {
 		d = page[0]
 	}
 	lv := l.levels.at(l.priorityOf(d.Priority))
-	s := Seen{Serving: true, Full: !l.mayRead(lv), Ahead: a >= lv.scan}
+	s := Seen{Serving: true, Ahead: a >= lv.scan}
 	if l.flows != nil {
 		s.Noisy = l.flows.isNoisy(l.flows.byKey[flowKeyOf(d.Key)], l.leased)
 	}

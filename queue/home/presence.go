@@ -12,17 +12,17 @@ type Presence struct {
 	Leased, Waiters int
 	// Consumers names those that hold or await messages, each once and in no order. "" stands for all without a name.
 	Consumers []string
-	// Stalled is that of queue.HomeView.
+	// Stalled is always false: waiting messages stop no home.
 	Stalled bool
 }
 
-// Presences returns the groups that have a lease or a waiting receive here, or are stalled. Unlike Stats, it does not
+// Presences returns the groups that have a lease or a waiting receive here. Unlike Stats, it does not
 // walk the messages that a group tracks.
 func (k *Keeper) Presences() map[queue.GroupID]Presence {
 	var out map[queue.GroupID]Presence
 	k.adoptHeld()
 	for _, g := range k.list(nil) {
-		if p := g.presence(); len(p.Consumers) > 0 || p.Stalled {
+		if p := g.presence(); len(p.Consumers) > 0 {
 			if out == nil {
 				out = map[queue.GroupID]Presence{}
 			}
@@ -44,7 +44,7 @@ func (g *group) presence() Presence {
 		names[w.take.consumer] = true
 	}
 	if g.led != nil {
-		p.Leased, p.Stalled = g.led.leased, g.led.stalled(g.k.o.Boot(), g.k.o.Stamp())
+		p.Leased = g.led.leased
 		for name, c := range g.led.holders {
 			names[name] = names[name] || c.held > 0
 		}

@@ -56,8 +56,7 @@ func TestRetriesFillNoHigherLevel(t *testing.T) {
 	d.send(lookAhead+1, ranked(0, 0))
 	d.release(d.all(), ReleaseOptions{Delay: time.Hour})
 	d.send(1, ranked(0, 0))
-	require.Empty(t, d.all())
-	require.True(t, d.led.stalled(d.now, d.stamp()))
+	require.Len(t, d.all(), 1)
 	d.send(3*readAhead, ranked(1, 0))
 	require.Len(t, d.all(), 3*readAhead)
 }

@@ -44,6 +44,12 @@ func (l *Ledger) planRecheck(now time.Duration, stamp queue.Stamp) {
 	all, waiting := disorder != l.disorderSeen, delayed != l.delayedSeen
 	l.disorderSeen, l.delayedSeen, l.expiredSeen = disorder, delayed, l.marks.expired.Load()
 	l.unchecked, l.recheckFrom = false, now+sweepEvery
+	if moved := l.marks.moved.Load(); all || l.keyed && moved != l.movedSeen {
+		l.movedSeen = moved
+		for _, lv := range l.levels.inOrder {
+			lv.waits.outdate()
+		}
+	}
 	for a, e := range l.tracked {
 		expires := !e.live && e.expiresAt != 0 && e.expiresAt <= stamp+skewMargin
 		if all || e.unchecked || expires || waiting && e.waits(stamp) {

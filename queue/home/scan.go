@@ -30,6 +30,7 @@ func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (e *entry, err error
 	l.unread, l.picked = false, now
 	l.limits.store.follow(moment{now, stamp})
 	l.reopen(now)
+	l.boundWaiting(now, stamp)
 	for _, lv := range l.levels.inOrder {
 		if l.flows != nil {
 			e, err = l.pickFair(lv, now, stamp)
@@ -115,16 +116,21 @@ func (l *Ledger) fullAt(lv *level) bool {
 	return l.full() && (len(l.levels.inOrder) == 1 || lv.waiting() >= l.pageSize())
 }
 
-// mayRead says whether a level's cursors may go on. A level without backlogs is not held up by those of others.
-func (l *Ledger) mayRead(lv *level) bool {
-	weight := l.backlogs.weight()
-	listsFull := weight >= maxBacklogBytes/entryBytes || weight >= shortPage && l.pressure() == exhausted
-	return !l.fullAt(lv) && (!listsFull || !l.keyed && lv.asides == 0)
+// mayRead says whether a level's cursors may go on. They never pause for messages that wait, and a level
+// without backlogs is not held up by those of others.
+func (l *Ledger) mayRead(lv *level, stamp queue.Stamp) bool {
+	lists := l.backlogs.lists
+	listsFull := lists >= maxBacklogBytes/flowBytes || lists >= shortPage && l.pressure() == exhausted
+	return !l.fullAt(lv) && (!listsFull || !l.keyed && lv.asides == 0) ||
+		stamp != 0 && !lv.hasReady(stamp) && !l.overBudget()
 }
 
-// hasUnread says whether a cursor of a level has something to read.
+// overBudget says whether the ledger's leases are all that an exhausted budget leaves to it.
+func (l *Ledger) overBudget() bool { return l.leased >= shortPage && l.pressure() == exhausted }
+
+// hasUnread says whether a cursor or the wait list of a level has something to read.
 func (l *Ledger) hasUnread(lv *level, stamp queue.Stamp) bool {
-	return lv.scan <= l.lastOf(lv) || !l.keyed && stamp >= lv.delays.at
+	return lv.scan <= l.lastOf(lv) || !l.keyed && stamp >= lv.delays.at || stamp >= lv.waits.nextAt()
 }
 
 // readAhead reads one more page for a receive; false when there is nothing to read now.
@@ -132,25 +138,26 @@ func (l *Ledger) readAhead(lv *level, now time.Duration, stamp queue.Stamp) (boo
 	if len(l.dry) > 0 {
 		return true, l.refillDry(now, stamp)
 	}
-	last := l.lastOf(lv)
+	listed, last := l.listedDue(lv, stamp), l.lastOf(lv)
 	switch {
-	case lv.scan > last:
+	case lv.scan > last && !listed:
 		return false, nil
 	case l.newestDue(lv, last):
 		return true, l.readNewest(lv, last, now, stamp)
-	case !l.mayRead(lv):
+	case !l.mayRead(lv, stamp):
 		return false, nil
-	case lv.behind(last), lv.asides > 0 && lv.pages >= maxPages, l.keyed && lv.pages >= lookAheadKeyed/readAhead &&
-		l.backlogs.lists > 0:
+	case l.behind(lv, last), lv.asides > 0 && lv.pages >= maxPages, l.keyed && lv.pages >= lookAheadKeyed/readAhead:
 		l.unread = true
 		return false, nil
+	case listed:
+		return true, l.readListed(lv, now, stamp)
 	}
 	return true, l.readScan(lv, last, now, stamp)
 }
 
 // behind says whether a level's scan crosses many messages that cannot go, as at a new home.
-func (lv *level) behind(last queue.Address) bool {
-	return (lv.priority > 0 || lv.asides > 0) && lv.barren >= behindAfter && lv.scan+newestSpan < last
+func (l *Ledger) behind(lv *level, last queue.Address) bool {
+	return !l.keyed && (lv.priority > 0 || lv.crossing()) && lv.barren >= behindAfter && lv.scan+newestSpan < last
 }
 
 // readScan reads the next page in address order. last was assigned, and is visible, before the read.
@@ -160,6 +167,7 @@ func (l *Ledger) readScan(lv *level, last queue.Address, now time.Duration, stam
 		return err
 	}
 	had := lv.fresh.size
+	lv.scansNext = false
 	for i := range page {
 		switch d := &page[i]; {
 		case l.keyed:
@@ -193,7 +201,7 @@ func (l *Ledger) scanPage(lv *level, from queue.Address) ([]queue.Deliverable, q
 
 // newestDue says whether the newest messages should be read before the next page of the scan.
 func (l *Ledger) newestDue(lv *level, last queue.Address) bool {
-	return (lv.asides > 0 && lv.barren > 0 || lv.behind(last)) && lv.fresh.size == 0 && lv.pages < maxPages &&
+	return (lv.asides > 0 && lv.barren > 0 || l.behind(lv, last)) && lv.fresh.size == 0 && lv.pages < maxPages &&
 		lv.scan+newestSpan < last && lv.newest <= last && !l.fullAt(lv)
 }
 
@@ -220,6 +228,7 @@ func (l *Ledger) scout(now time.Duration, stamp queue.Stamp) (read bool, err err
 		lv.pages = 0
 	}
 	for pages := 0; pages < scoutPages && stamp != 0; pages++ {
+		l.boundWaiting(now, stamp)
 		if more, err := l.scoutPage(now, stamp); err != nil || !more {
 			return read && err == nil, err
 		}
@@ -234,13 +243,15 @@ func (l *Ledger) scoutPage(now time.Duration, stamp queue.Stamp) (bool, error) {
 	}
 	for _, lv := range l.levels.inOrder {
 		last := l.lastOf(lv)
-		crosses := lv.asides > 0 && (lv.fresh.size == 0 || lv.barren > 0) || lv.behind(last)
+		crosses := lv.asides > 0 && (lv.fresh.size == 0 || lv.barren > 0) || l.behind(lv, last)
 		switch {
 		case l.newestDue(lv, last):
 			return true, l.readNewest(lv, last, now, stamp)
-		case l.dueBehind(lv) && stamp >= lv.delays.at && l.mayRead(lv):
+		case l.dueBehind(lv) && stamp >= lv.delays.at && l.mayRead(lv, stamp):
 			return true, l.readDuePage(lv, now, stamp)
-		case crosses && lv.scan <= last && l.mayRead(lv):
+		case lv.waits.inUse() && lv.fresh.size == 0 && l.mayRead(lv, stamp) && l.listedDue(lv, stamp):
+			return true, l.readListed(lv, now, stamp)
+		case crosses && lv.scan <= last && l.mayRead(lv, stamp):
 			return true, l.readScan(lv, last, now, stamp)
 		}
 	}
@@ -249,13 +260,16 @@ func (l *Ledger) scoutPage(now time.Duration, stamp queue.Stamp) (bool, error) {
 
 // nextReady is when, as a stamp, the next message of a level becomes deliverable that is not yet; queue.MaxStamp if
 // none is known.
-func (l *Ledger) nextReady(lv *level) queue.Stamp {
+func (l *Ledger) nextReady(lv *level, stamp queue.Stamp) queue.Stamp {
 	next := queue.MaxStamp
 	if e := lv.timed.peek(); e != nil {
 		next = e.wake()
 	}
-	if !l.keyed && l.mayRead(lv) {
+	if !l.keyed && l.mayRead(lv, stamp) {
 		next = min(next, lv.delays.at)
+	}
+	if l.mayRead(lv, stamp) {
+		next = min(next, lv.waits.nextAt())
 	}
 	return next
 }

@@ -350,7 +350,10 @@ func (l *Ledger) redriven(entries []*entry) error {
 	for _, e := range entries {
 		switch d := findIn(page, e.address); {
 		case d != nil && len(d.Key) > 0 && l.unscanned(d): // Earlier messages of its key may be unread.
-			if l.drop(e); d.Address < l.levels.at(0).scan {
+			switch l.drop(e); {
+			case l.isListed(d.Key):
+				l.dropKey(d.Key, 0)
+			case d.Address < l.levels.at(0).scan:
 				l.backlogs.push(&l.chains[string(d.Key)].rest, d.Address)
 			}
 			continue
@@ -534,7 +537,7 @@ func (l *Ledger) nextEvent(now time.Duration, stamp queue.Stamp, waiting bool) t
 		}
 	}
 	for _, lv := range l.levels.inOrder {
-		if next := l.nextReady(lv); next > stamp {
+		if next := l.nextReady(lv, stamp); next > stamp {
 			if d := ms(uint64(next - stamp)); d < never-now {
 				soon(now + d)
 			}

@@ -22,8 +22,11 @@ func (l *Ledger) chainRoom() int {
 func (l *Ledger) scanInOrder(d *queue.Deliverable, now time.Duration, stamp queue.Stamp) {
 	c, e := l.chains[string(d.Key)], l.tracked[d.Address]
 	switch {
+	case (e == nil || e.unmet) && l.followsKey(d):
 	case c == nil, e != nil && (!e.unmet || c.rest == nil), e == nil && c.rest == nil && c.size < l.chainRoom():
 		l.discover(d, now, stamp)
+	case !l.mayGrow(c.rest):
+		l.dropKey(d.Key, queue.MaxStamp)
 	default:
 		l.backlogs.push(&c.rest, d.Address)
 		l.tend(c)
@@ -32,6 +35,10 @@ func (l *Ledger) scanInOrder(d *queue.Deliverable, now time.Duration, stamp queu
 
 // tend follows a change of a chain: it forgets an empty chain, notes a dry one, and reviews the head.
 func (l *Ledger) tend(c *chain) {
+	w, ranOut := &l.levels.at(0).waits, c.rest == nil && (c.head == nil || c.head.unmet)
+	if ranOut && w.dropped != nil && l.awaitsRescan(flowKeyOf([]byte(c.key))) {
+		w.drop(0)
+	}
 	switch {
 	case c.rest == nil && c.head == nil:
 		delete(l.chains, c.key)
@@ -115,11 +122,14 @@ func (l *Ledger) forgetChains() {
 	l.dry = nil
 }
 
-// unscanned says whether the scan, or the refill of its key, has yet to meet a message that is not tracked.
+// unscanned says whether the scan, the wait list or the refill of its key has yet to meet a message without entry.
 func (l *Ledger) unscanned(d *queue.Deliverable) bool {
 	if !l.keyed {
 		return false
 	}
 	c := l.chains[string(d.Key)]
+	if l.isListed(d.Key) && (c == nil || c.tail == nil || c.unmet != nil || d.Address > c.tail.address) {
+		return true
+	}
 	return d.Address >= l.levels.at(0).scan || c != nil && c.rest != nil && d.Address >= c.rest.head.first
 }

@@ -153,28 +153,6 @@ func TestAPurgeEmptiesTheBacklogOfAKey(t *testing.T) {
 	})
 }
 
-func TestTheScanPausesAtTheBoundOfBacklogs(t *testing.T) {
-	bothOrders(t, func(t *testing.T, o queue.QueueOptions) {
-		const keys = maxBacklogBytes/flowBytes + 5000
-		c := perKey(1, time.Hour)
-		c.MaxInFlight = 2 * keys
-		d := newDesk(t, o, c)
-		d.led.chainShare = 1
-		d.send(2*keys, func(i int) queue.Message { return queue.Message{Key: fmt.Append(nil, i/2)} })
-		ds := d.all()
-		require.InDelta(t, maxBacklogBytes/flowBytes, len(ds), 2*newestSpan)
-		require.True(t, d.account().LookAheadFull)
-		for got := len(ds); got < 2*keys; got += len(ds) {
-			if o.Ordering == queue.OrderKey {
-				d.ack(ds)
-			}
-			d.now += time.Hour
-			ds = d.all()
-			require.NotEmpty(t, ds)
-		}
-	})
-}
-
 func TestANewLimitCountsLiveLeases(t *testing.T) {
 	d := newDesk(t, queue.QueueOptions{}, queue.GroupConfig{})
 	d.send(5, of("a"))

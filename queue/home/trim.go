@@ -2,7 +2,10 @@ package home
 
 import (
 	"maps"
+	"slices"
 	"time"
+
+	"github.com/tierq/tierq/queue"
 )
 
 const (
@@ -29,20 +32,40 @@ func (g *group) trim() {
 	}
 	idle := g.k.o.Boot()-l.picked >= idleAfter && (g.waiters.n == 0 || g.why == paused)
 	shed := idle && l.weight() > l.leased && l.pressure() >= tight
-	if shed {
+	// A wait list is small, and a consumer that polls now and then would never get past its messages without it.
+	switch listed, stamp := l.listedWeight(), g.k.o.Stamp(); {
+	case shed && (listed == 0 || l.pressure() == exhausted && listed > lookAheadKeyed):
 		l.shed()
+	case shed && stamp != 0:
+		l.spill(g.k.o.Boot(), stamp)
+	default:
+		l.boundWaiting(g.k.o.Boot(), stamp)
 	}
 	l.series.trim(g.k.o.Boot())
 	if l.limits.trim(g.k.o.Boot()); l.peak > 4*max(l.weight(), shortPage) {
 		l.compact()
 	}
-	if shed || l.leased > 0 && l.outdated() || g.waiters.n > 0 && g.why == overtracked {
+	if shed || l.leased > 0 && l.outdated() || g.waiters.n > 0 && g.why == overtracked || l.waitListDue(g.k.o.Stamp()) {
 		g.pump()
 	}
 }
 
 // weight is the ledger's memory, counted in tracked messages.
-func (l *Ledger) weight() int { return len(l.tracked) + l.backlogs.weight() }
+func (l *Ledger) weight() int { return len(l.tracked) + l.backlogs.weight() + l.listedWeight() }
+
+func (l *Ledger) listedWeight() (n int) {
+	for _, lv := range l.levels.inOrder {
+		n += lv.waits.weight()
+	}
+	return n
+}
+
+// waitListDue says whether a wait list has something to read, such as the messages of a purge.
+func (l *Ledger) waitListDue(stamp queue.Stamp) bool {
+	return slices.ContainsFunc(l.levels.inOrder, func(lv *level) bool {
+		return lv.waits.inUse() && (l.outdated() || lv.waits.nextAt() <= stamp)
+	})
+}
 
 func (l *Ledger) pressure() pressure { return l.share.pressure(l.weight()) }
 
@@ -61,8 +84,9 @@ func (l *Ledger) shed() {
 			return // Only the ledger knows the place of a redriven message in its key.
 		}
 	}
+	l.rescanListed()
 	l.forgetChains()
-	l.forgetAsides()
+	l.flows.each(l.forgetAside)
 	for _, e := range l.tracked {
 		if !e.live && e.resolved() {
 			l.shedBack(e)

@@ -33,14 +33,17 @@ func ViewWithoutHome(o queue.QueueOptions) queue.HomeView {
 	if o.Ordering == queue.OrderKey {
 		return queue.HomeView{LookAhead: lookAheadKeyed + readAhead, ReadsOn: true}
 	}
-	return queue.HomeView{LookAhead: lookAhead}
+	return queue.HomeView{LookAhead: uint64(queue.MaxAddress)}
 }
 
 func (l *Ledger) fill(v *queue.HomeView, now time.Duration, stamp queue.Stamp) {
-	v.Serving, v.Stalled = true, l.stalled(now, stamp)
+	v.Serving = true
 	l.fillThrottled(v, now, stamp)
-	if l.keyed && (l.backlogs.lists > 0 || len(l.tracked) > lookAheadKeyed) && !l.outdated() {
+	w := &l.levels.at(0).waits
+	if l.keyed && (l.backlogs.lists > 0 || len(l.tracked) > lookAheadKeyed || w.inUse()) && !l.outdated() {
 		l.fillHeads(v)
+		due, throttled := w.tally(stamp)
+		v.Unlisted = uint64(due + throttled)
 	}
 	for a, e := range l.tracked {
 		switch {
@@ -64,12 +67,4 @@ func (l *Ledger) fillHeads(v *queue.HomeView) {
 	}
 	v.ReadTo = l.levels.at(0).scan
 	v.LookAhead += uint64(len(v.Heads))
-}
-
-// stalled says whether messages that cannot be handed out keep the ledger from reading others.
-func (l *Ledger) stalled(now time.Duration, stamp queue.Stamp) bool {
-	stuck := func(lv *level) bool { return !l.mayRead(lv) && l.hasUnread(lv, stamp) }
-	ready := func(lv *level) bool { return lv.hasReady(stamp) }
-	return slices.ContainsFunc(l.levels.inOrder, stuck) && !slices.ContainsFunc(l.levels.inOrder, ready) &&
-		!l.outdated() && len(l.dry) == 0 && l.nextKeyOpens() > now
 }

@@ -140,16 +140,17 @@ func TestDispatchSlowRate(t *testing.T) {
 	f.fill("q", 1000, func(int) client.Message { return client.Message{} })
 	var got atomic.Int64
 	defer f.consume("q", "g", 20, func(*client.Delivery) { got.Add(1) })()
-	for kill := range int64(kills + 1) {
-		require.Eventually(t, func() bool { return got.Load() > kill }, time.Minute, time.Millisecond)
-		if kill < kills {
-			f.killHome("q", func() {})
-		}
+	require.Eventually(t, func() bool {
+		g, err := f.Group("q", "g")
+		return err == nil && g.Unfinished == 900
+	}, time.Minute, 10*time.Millisecond)
+	for range kills {
+		f.killHome("q", func() {})
 	}
 	began := time.Now()
 	require.Eventually(t, func() bool { return f.Sleeping() >= 2 }, 2*time.Minute, 100*time.Millisecond)
-	t.Logf("1/1h:100 over %d kills of the home: %d messages (target: at most %d); asleep %v after the last, with a "+
-		"consumer waiting", kills, got.Load(), kills+1, time.Since(began).Round(time.Second))
+	t.Logf("1/1h:100 over %d kills of the home: %d messages (target: 100); asleep %v after the last, with a "+
+		"consumer waiting", kills, got.Load(), time.Since(began).Round(time.Second))
 }
 
 func TestDispatchSlowKey(t *testing.T) {

@@ -117,6 +117,7 @@ func (s *steady) startLoad(team *client.Client) {
 	s.startSmall(team)
 	s.startKeyed(team)
 	s.startChosen(team)
+	s.startLimited(team)
 	s.startLog()
 	s.startExpiring()
 	s.startSQS()

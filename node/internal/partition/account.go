@@ -88,11 +88,10 @@ func (p *Partition) count(g *queue.GroupInfo, rest Rest) (queue.Account, error) 
 func fingerprint(v *queue.HomeView) uint64 {
 	sum := uint64(14695981039346656037)
 	add := func(n uint64) { sum = (sum ^ n) * 1099511628211 }
-	for _, flag := range [...]bool{v.Serving, v.Stalled} {
-		if add(0); flag {
-			add(1)
-		}
+	if v.Serving {
+		add(1)
 	}
+	add(v.Unlisted)
 	add(uint64(v.ReadTo))
 	for _, list := range [...][]queue.Address{v.Held, v.Requeued, v.Heads} {
 		for _, a := range list {

@@ -208,9 +208,6 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 		x.idle("ready", "its last attempt has failed, so it becomes a dead letter when a receive reaches it")
 	case seen.Noisy:
 		x.idle("ready", "its key is noisy, so messages of quiet keys go first")
-	case seen.Serving && !seen.Tracked && seen.Full, !seen.Tracked && x.account.LookAheadFull:
-		x.say("beyond-look-ahead", "too many messages before it are retrying or delayed, or too many keys are stuck: "+
-			"finish, purge, or dead-letter some of them")
 	default:
 		x.idle("ready", "it is next in line, or behind other ready messages")
 	}
@@ -311,8 +308,6 @@ func (x *explainer) whole() error {
 		x.idle("ready", fmt.Sprintf("messages are ready, and quiet keys go before %d noisy ones", s.NoisyKeys))
 	case a.Ready > 0:
 		x.idle("ready", "messages are ready for delivery")
-	case a.LookAheadFull:
-		return x.stalled()
 	case a.InFlight > 0:
 		x.say("leased", "%d messages are with consumers, and none is ready", a.InFlight)
 	case a.Retrying > 0:
@@ -322,22 +317,5 @@ func (x *explainer) whole() error {
 	default:
 		x.say("blocked", "%d messages wait for earlier ones, and none is ready", a.Blocked)
 	}
-	return nil
-}
-
-// stalled explains a group whose look-ahead is full of messages that cannot go.
-func (x *explainer) stalled() error {
-	var first []queue.Deliverable
-	for from := queue.Address(1); from != 0 && len(first) == 0; {
-		var err error
-		if first, from, err = x.p.reader.Deliverables(x.group.ID, from, 1, true); err != nil {
-			return x.p.readFault(err)
-		}
-	}
-	if len(first) > 0 {
-		x.out.BlockedBy, x.out.Key = first[0].Address, first[0].Key
-	}
-	x.say("beyond-look-ahead", "messages that wait for a time or for their key fill the look-ahead, so all later "+
-		"ones wait too: explain message %d, which is the first", uint64(x.out.BlockedBy))
 	return nil
 }

@@ -97,7 +97,7 @@ func NewMetrics(
 	m.evicted = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "tierq_key_buckets_evicted_total",
 		Help: "Keys whose rate-limit state or hold was evicted early on this host, because a group had 131,072 such " +
-			"keys in one partition. Such a key may exceed its rate.",
+			"keys in one partition that were not stored yet. Such a key may exceed its rate.",
 	})
 	m.firings = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_schedule_firings_total",
