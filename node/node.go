@@ -272,7 +272,7 @@ func (n *Node) serve(ls Listeners) {
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
 			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: find.search,
-			Messages: find, ForwardReleases: api.ForwardTenant(n.stops.Client),
+			Messages: find, GroupHolds: groupHolds{n}, ForwardReleases: api.ForwardTenant(n.stops.Client),
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
@@ -286,7 +286,7 @@ func (n *Node) serve(ls Listeners) {
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
-			Messages: find, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
+			Messages: find, GroupHolds: groupHolds{n}, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
 			RecordBackup: n.member.RecordBackup,
 			Backend:      n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),

@@ -62,6 +62,8 @@ func testTrail(t *testing.T) {
 	admin.must("PutSchedule",
 		members{"queue": "q", "name": "s", "spec": members{"cron": "0 0 1 1 *", "body_text": body, "headers": headers}})
 	admin.must("ActOnMessages", members{"queue": "q", "act": "ACT_REMOVE", "query": members{"text": body}})
+	admin.must("ListHolds", members{"queue": "q"})
+	admin.must("LiftHolds", members{"queue": "q", "whole_group": true})
 	admin.must("PurgeDeadLetters", members{"queue": "q", "dry_run": true})
 	admin.must("ChangeLayout", members{"queue": "q"})
 	admin.call("PurgeQueue", "q", members{"MessageBody": body})
@@ -97,7 +99,7 @@ func testTrail(t *testing.T) {
 			fmt.Sprint(maker, " T/ CreateToken OK"), "1 / CreateJoinToken OK",
 			"1 default/trail CreateQueue OK", "1 default/trail ConfigureQueue OK",
 			"1 deploy T/q CreateQueue OK", "1 deploy T/q PutSchedule OK", "1 deploy T/q ActOnMessages OK",
-			"1 deploy T/q sqs:PurgeQueue OK", "2 worker T/q PurgeQueue OK",
+			"1 deploy T/q sqs:PurgeQueue OK", "2 worker T/q PurgeQueue OK", "1 deploy T/q LiftHolds OK",
 			"2 worker T/absent DeleteQueue UNKNOWN_QUEUE",
 			"1 deploy T/foreign DeleteQueue NOT_PERMITTED", "1 deploy T/ ListTokens NOT_PERMITTED",
 			"1 / sqs:DeleteQueue AUTH_FAILED", "1 / Publish AUTH_FAILED", "1 deploy T/q ListMovedLetters NOT_PERMITTED",

@@ -72,6 +72,8 @@ var cancelRows = []cancelRow{
 	{"group lag q", partial, 3},
 	{"group consumers q g", noEffect, 3},
 	{"group explain q g", partial, 3},
+	{"group holds q g", noEffect, 3},
+	{"group lift q g --all", maybe, 3},
 	{"group claim q g --min-idle 0s", maybe, 3},
 	{"group configure q g --lease 40s", maybe, 3},
 	{"group pause q g", maybe, 3},

@@ -19,7 +19,7 @@ import (
 func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 	changing := strings.Fields(`
 		apply dead-cancel dead-purge dead-redrive delayed-cancel delayed-reschedule doctor group-claim group-configure
-		group-create group-delete group-move group-pause group-reset group-resume host-drain
+		group-create group-delete group-lift group-move group-pause group-reset group-resume host-drain
 		host-pause-repair host-remove host-token message-bury message-recover message-remove message-retry
 		queue-configure queue-create schedule-create
 		queue-delete queue-grow queue-pause queue-purge queue-resume rebalance receive replicate schedule-delete
@@ -31,7 +31,8 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		follow for from from-tenant group header hold home host key limit lines lost max min-idle missed moved older
 		other partition partitions priority queue raw reason release replace replicas role since skip-if-pending sqs
 		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep
-		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url across-homes`)
+		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url across-homes
+		key-base64 retry whole-group`)
 	for _, o := range slices.Concat(definitions.OptionsOf(&tierqv1.QueueOptions{}),
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())

@@ -14,7 +14,7 @@ import (
 func groupCommand(a *app) *cobra.Command {
 	return parent("group", "manage consumer groups, and see their lag",
 		groupCreate(a), groupList(a), groupDescribe(a), groupLag(a), groupConsumers(a), groupExplain(a),
-		groupConfigure(a), groupPause(a), groupResume(a),
+		groupConfigure(a), groupPause(a), groupResume(a), groupHolds(a), groupLift(a),
 		groupClaim(a), groupMove(a), groupReset(a), groupDelete(a))
 }
 

@@ -119,6 +119,11 @@ tierq group explain orders billing      # the whole group
 tierq group explain orders billing 17   # the message at this address`,
 	"group consumers": `
 tierq group consumers orders billing --messages`,
+	"group holds": `
+tierq group holds orders billing`,
+	"group lift": `
+tierq group lift orders billing --key customer-7 --retry
+tierq group lift orders billing --all`,
 	"group claim": `
 tierq group claim orders billing --min-idle 10m --max 100 --release`,
 	"group reset": `

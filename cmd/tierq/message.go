@@ -20,7 +20,8 @@ import (
 func messageCommand(a *app) *cobra.Command {
 	return parent("message", "retry, remove, dead-letter or recover selected messages of a group",
 		actCommand(a, tierqv1.Act_ACT_RETRY, "retry", "retry messages now, without waiting for their backoff",
-			"This does not count as an attempt. A selected dead letter is redriven."),
+			"This does not count as an attempt. A selected dead letter is redriven.\n"+
+				"A hold on the key or the group stays, and is reported."),
 		actCommand(a, tierqv1.Act_ACT_REMOVE, "remove", "remove messages from one group permanently",
 			"Other groups keep the messages."),
 		actCommand(a, tierqv1.Act_ACT_BURY, "bury", "move messages to the group's dead letters",
@@ -127,9 +128,10 @@ func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierq
 	return calls, nil
 }
 
-// act makes the calls, each to its end, and prints the sums.
-func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) error {
-	all, first, sum := calls, calls[0], &tierqv1.ActOnMessagesResponse{}
+// sumActs makes the calls, each to its end. After an error the sums are those of the calls until then.
+func (a *app) sumActs(ctx context.Context,
+	calls []*tierqv1.ActOnMessagesRequest) (*tierqv1.ActOnMessagesResponse, error) {
+	sum := &tierqv1.ActOnMessagesResponse{}
 	err := a.inSteps(ctx, func(ctx context.Context, c *client.Client) (bool, float64, string, error) {
 		req := calls[0]
 		res, err := c.ActOnMessages(ctx, req)
@@ -138,17 +140,25 @@ func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) er
 		}
 		sum.Matched, sum.Changed, sum.Held = sum.Matched+res.Matched, sum.Changed+res.Changed, sum.Held+res.Held
 		sum.HeldMessages = append(sum.HeldMessages, res.HeldMessages...)
+		sum.AddHolds(res.Holds...)
 		req.FromPartition, req.FromAddress, req.ToAddress = res.NextPartition, res.NextAddress, res.ToAddress
 		if res.NextAddress == 0 {
 			calls = calls[1:]
 		}
 		return len(calls) > 0, res.Progress, fmt.Sprintf("%d matched", sum.Matched), nil
 	})
+	return sum, err
+}
+
+// act makes the calls, and prints the sums.
+func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) error {
+	first := calls[0]
+	sum, err := a.sumActs(ctx, calls)
 	if err != nil && sum.Matched == 0 {
 		return err
 	}
 	if err == nil {
-		defer a.noteUnreached(ctx, all, sum.Matched)
+		defer a.noteUnreached(ctx, calls, sum.Matched)
 	}
 	t := newTable("MATCHED", "CHANGED", "HELD")
 	t.terminal = &terminalView{headers: map[string]string{"HELD": "LEASED"}}
@@ -156,6 +166,10 @@ func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) er
 		t.columns[1] = "WOULD_CHANGE"
 	}
 	t.add(sum.Matched, sum.Changed, sum.Held)
+	if len(sum.Holds) > 0 {
+		t.also("on_hold", true)
+		defer a.noteHolds(first, sum.Holds)
+	}
 	left := nameHeld(t, sum)
 	if printErr := a.printOne(t); err != nil {
 		a.complain("the command did not finish: repeat it")

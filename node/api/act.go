@@ -22,6 +22,7 @@ type Act struct {
 	Addresses        []queue.Address // in order, and each once
 	Reason           string
 	DryRun, TakeHeld bool
+	Key              []byte // of the query; the search has that condition too
 }
 
 // MaxHeldNamed bounds the held messages that the answer of an act names.
@@ -58,6 +59,7 @@ func actOf(m *tierqv1.ActOnMessagesRequest) (Act, error) {
 		Find: Find{Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup())},
 		Act:  m.GetAct(), Addresses: slices.Compact(slices.Sorted(slices.Values(addresses(m.GetAddresses())))),
 		Reason: cmp.Or(m.GetReason(), buryReason), DryRun: m.GetDryRun(), TakeHeld: m.GetTakeHeld(),
+		Key: m.GetQuery().GetKey(),
 	}
 	states := queue.StatesUnfinished
 	if len(r.Addresses) > 0 {
@@ -125,6 +127,7 @@ func (s messageService) actInAll(ctx context.Context, m *tierqv1.ActOnMessagesRe
 			out.Matched, out.Changed = out.Matched+resp.GetMatched(), out.Changed+resp.GetChanged()
 			out.Held, out.ToAddress = out.Held+resp.GetHeld(), resp.GetToAddress()
 			out.HeldMessages = append(out.HeldMessages, resp.GetHeldMessages()...)
+			out.AddHolds(resp.GetHolds()...)
 			out.Progress = (float64(p) + resp.GetProgress()) / float64(n)
 			return 0, resp.GetNextAddress(), err
 		})

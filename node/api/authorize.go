@@ -71,6 +71,9 @@ var needed = map[string]Role{
 	tierqv1connect.MessageServiceFindMessagesProcedure:  RoleConsume,
 	tierqv1connect.MessageServiceActOnMessagesProcedure: RoleAdmin,
 
+	tierqv1connect.HoldServiceListHoldsProcedure: RoleConsume,
+	tierqv1connect.HoldServiceLiftHoldsProcedure: RoleAdmin,
+
 	tierqv1connect.ScheduleServiceListSchedulesProcedure:  RoleConsume,
 	tierqv1connect.ScheduleServicePutScheduleProcedure:    RoleAdmin,
 	tierqv1connect.ScheduleServiceDeleteScheduleProcedure: RoleAdmin,

@@ -103,7 +103,7 @@ func TestEveryAdminCallReadsOrChanges(t *testing.T) {
 		AbortRestore AcceptClock ActOnMessages BeginCheck BeginRestore BenchPropose CancelDelayed CancelRedrive
 		ChangeFleetLayout ChangeLayout ConfigureGroup ConfigureQueue CreateGroup CreateJoinToken CreateQueue
 		CreateToken DeleteGroup DeleteQueue DeleteSchedule DeleteTenant DrainHost FinishRestore GrowQueue
-		ImportChunk MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters
+		ImportChunk LiftHolds MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition
 		RedriveDeadLetters ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue
 		RecordBackup ResumeSchedule RevokeToken RunSchedule StartRedrive`)

@@ -66,6 +66,7 @@ type Server struct {
 	schedules   Schedules
 	search      SearchFunc
 	messages    Messages
+	groupHolds  GroupHolds
 	trail       Trail
 	owners      Owners
 }
@@ -102,6 +103,8 @@ type Options struct {
 	Search SearchFunc
 	// Messages serves MessageService; nil leaves that service out.
 	Messages Messages
+	// GroupHolds serves HoldService; nil leaves that service out.
+	GroupHolds GroupHolds
 	// Trail records the admin acts that come through a Door; nil records none.
 	Trail Trail
 	// Owners finds the tenant and the queue of an act that names only an id; it may be nil.
@@ -145,6 +148,7 @@ func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.backups = backupService{o.Hold, o.RecordBackup}
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
+	s.groupHolds = o.GroupHolds
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -229,6 +233,9 @@ func (s *Server) Mount(mux Mux) {
 	}
 	if s.schedules != nil {
 		mux.Handle(tierqv1connect.NewScheduleServiceHandler(scheduleService{s}, opts...))
+	}
+	if s.groupHolds != nil {
+		mux.Handle(tierqv1connect.NewHoldServiceHandler(holdService{s}, opts...))
 	}
 	if s.messages != nil {
 		mux.Handle(tierqv1connect.NewMessageServiceHandler(messageService{s}, opts...))

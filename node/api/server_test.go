@@ -56,7 +56,7 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	if o.Checks == nil {
 		o.Checks = struct{ Checks }{} // The service is mounted, and a call that gets this far panics.
 	}
-	o.Messages = struct{ Messages }{}
+	o.Messages, o.GroupHolds = struct{ Messages }{}, struct{ GroupHolds }{}
 	o.Monitor, o.Layouts, o.Schedules = struct{ Monitor }{}, struct{ Layouts }{}, struct{ Schedules }{}
 	server := NewServer(o)
 	server.Mount(mux)

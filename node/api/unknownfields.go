@@ -19,8 +19,9 @@ var (
 	readingCalls = strings.Fields(`
 		AwaitCheck Browse CheckStatus DescribeQueue ExplainGroup FindMessages FleetStatus GetHistory GetQueueStats
 		GetSQSMessageID ListCatchUps ListConsumers ListDeadLetters ListDeadReasons ListDelayed ListEvents ListGroups
-		ListGrowths ListHosts ListMovedLetters ListQueues ListQueueStats ListRedrives ListSchedules ListTenants
-		ListTokens LocateQueue LookupPublish Overview RestoreStatus SaveShard ShardDiff ShardDigest SnapshotQueue`)
+		ListGrowths ListHolds ListHosts ListMovedLetters ListQueues ListQueueStats ListRedrives ListSchedules
+		ListTenants ListTokens LocateQueue LookupPublish Overview RestoreStatus SaveShard ShardDiff ShardDigest
+		SnapshotQueue`)
 	// tolerantCalls add something, or change only what they name. They refuse a name with one of the weightyWords, and
 	// an option outside its object. Options and a start are as strict as in other calls.
 	tolerantCalls = strings.Fields(`

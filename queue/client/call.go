@@ -37,6 +37,7 @@ type apis struct {
 	redrive     func() tierqv1connect.RedriveServiceClient
 	schedule    func() tierqv1connect.ScheduleServiceClient
 	message     func() tierqv1connect.MessageServiceClient
+	hold        func() tierqv1connect.HoldServiceClient
 	monitor     func() tierqv1connect.MonitorServiceClient
 }
 
@@ -63,6 +64,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		redrive:     stubs(tierqv1connect.NewRedriveServiceClient, hc, base),
 		schedule:    stubs(tierqv1connect.NewScheduleServiceClient, hc, base),
 		message:     stubs(tierqv1connect.NewMessageServiceClient, hc, base),
+		hold:        stubs(tierqv1connect.NewHoldServiceClient, hc, base),
 		monitor:     stubs(tierqv1connect.NewMonitorServiceClient, hc, base),
 	}
 }

@@ -57,6 +57,7 @@ func TestConsoleActions(t *testing.T) {
 			a.listConsumers()
 			a.resetOnePartition()
 			a.findAndAct()
+			a.liftHolds()
 			a.actOnLetters()
 			a.filterEvents()
 			a.manageAccess("tenant-" + way)

@@ -25,6 +25,7 @@ var dailySituations = []situation{
 	{name: "full queue", run: adviseOnFullQueue},
 	{name: "other options", run: adviseOnOtherOptions},
 	{name: "long delays", run: adviseOnDelays},
+	{name: "holds", run: adviseOnHolds},
 	{name: "held messages", run: adviseOnHeldMessages},
 	{name: "filters and schedules", run: adviseOnSchedules, staged: true},
 	{name: "quotas", run: adviseOnQuotas},
@@ -193,6 +194,21 @@ func adviseOnDelays(a *advising) {
 	a.mends(a.do(asTenant("tierq group explain $Q workers 2")), "delayedAdvice: delayed cancel",
 		"$Q group workers counts")
 	require.Contains(a.t, a.do("tierq group explain $Q workers 2"), "finished")
+}
+
+func adviseOnHolds(a *advising) {
+	a.do("tierq queue create $Q; tierq group create $Q workers --fair")
+	for _, key := range []string{`"it's\$HOME"`, "b", "c", "d", "e", "f"} {
+		a.do("tierq send $Q m --key " + key)
+		receipt := a.take(a.own(), "orders", "workers", 1)[0]
+		a.do("tierq settle release --group workers --delay 6h --hold key -- $Q " + receipt)
+	}
+	explain := asTenant("tierq group explain $Q workers")
+	require.Contains(a.t, a.looks(a.do(explain), "holdsAdvice: group holds"), "it's$HOME")
+	a.looks(a.do("tierq message retry $Q --group workers --all"), "noteHolds: group holds")
+	a.mends(a.do(explain+" 1"), "liftAdvice: group lift")
+	a.mends(a.do("tierq message retry $Q --group workers --key b"), "noteHolds: group lift")
+	require.NotRegexp(a.t, "HOME|key +b ", a.do("tierq group holds $Q workers"))
 }
 
 func adviseOnHeldMessages(a *advising) {

@@ -147,7 +147,24 @@ func (t *actTask) treat(ctx context.Context, page *queue.Found) error {
 	t.out.Matched, t.out.Held = t.out.Matched+uint64(len(page.Messages)), t.out.Held+uint64(len(held))
 	room := api.MaxHeldNamed - len(t.out.HeldMessages)
 	t.out.HeldMessages = append(t.out.HeldMessages, held[:min(len(held), room)]...)
+	if t.r.Act == tierqv1.Act_ACT_RETRY {
+		t.nameHolds(page)
+	}
 	return nil
+}
+
+// nameHolds adds the holds that a retry does not end. The query's key counts even without a match, because its messages
+// may have been retried before.
+func (t *actTask) nameHolds(page *queue.Found) {
+	name := func(key []byte) {
+		if h := t.p.holdOn(t.info.Name, key); h != nil {
+			t.out.AddHolds(h)
+		}
+	}
+	name(t.r.Key)
+	for i := range page.Messages {
+		name(page.Messages[i].Key)
+	}
 }
 
 func (t *actTask) onLiving(ctx context.Context,

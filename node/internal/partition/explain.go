@@ -139,11 +139,13 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 	case max(retry.NotBefore, seen.NotBefore) > x.now:
 		x.out.NotBefore = max(retry.NotBefore, seen.NotBefore)
 		if retry.Attempts == 0 {
-			x.say("retrying", "it was released with a delay, and is due at %s", at(x.out.NotBefore))
-			break
+			x.say("retrying", "it was released with a delay, and is due at %s: %s ends the delay",
+				at(x.out.NotBefore), x.p.retryAdvice(x.group.Name, m.Address))
+		} else {
+			x.say("retrying", "attempt %d failed, and the next one is due at %s: %s ends the wait", retry.Attempts,
+				at(x.out.NotBefore), x.p.retryAdvice(x.group.Name, m.Address))
 		}
-		x.say("retrying", "attempt %d failed, and the next one is due at %s: %s ends the wait", retry.Attempts,
-			at(x.out.NotBefore), x.p.retryAdvice(x.group.Name, m.Address))
+		x.alsoHeld(m.Key)
 	default:
 		return x.ready(m, seen)
 	}
@@ -203,7 +205,7 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 	case seen.Unresolved:
 		x.say("unresolved", "the outcome of its last delivery is being recorded: it continues when a quorum has "+
 			"answered")
-	case x.limited(throttle), x.outranked(m, seen, throttle):
+	case x.limited(throttle, m.Key), x.outranked(m, seen, throttle):
 	case c.DeadAtReceive && !c.UnlimitedAttempts && x.out.Attempts >= c.MaxAttempts:
 		x.idle("ready", "its last attempt has failed, so it becomes a dead letter when a receive reaches it")
 	case seen.Noisy:
@@ -311,7 +313,7 @@ func (x *explainer) whole() error {
 	case a.InFlight > 0:
 		x.say("leased", "%d messages are with consumers, and none is ready", a.InFlight)
 	case a.Retrying > 0:
-		x.say("retrying", "%d messages wait for their next attempt, and none is ready", a.Retrying)
+		x.say("retrying", "%d messages wait for their next attempt, and none is ready%s", a.Retrying, x.andHolds())
 	case a.Delayed > 0:
 		x.say("delayed", "%d messages wait for the end of their delay, and none is ready", a.Delayed)
 	default:

@@ -34,6 +34,16 @@ func (p *Partition) retryAdvice(group string, a queue.Address) string {
 	return advice.In(q.Tenant, "tierq message retry %s %d --group %s --partition %d", q.Name, uint64(a), group, n)
 }
 
+func (p *Partition) liftAdvice(group string, key []byte, more ...string) string {
+	q, _ := p.named()
+	return advice.In(q.Tenant, "tierq group lift %s %s %s", q.Name, group, append(advice.Hold(key), more...))
+}
+
+func (p *Partition) holdsAdvice(group string) string {
+	q, _ := p.named()
+	return advice.In(q.Tenant, "tierq group holds %s %s", q.Name, group)
+}
+
 func (p *Partition) resumeQueueAdvice() string {
 	q, _ := p.named()
 	return advice.In(q.Tenant, "tierq queue resume %s", q.Name)

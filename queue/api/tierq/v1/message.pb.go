@@ -766,7 +766,10 @@ type ActOnMessagesResponse struct {
 	// bulk action always ends. The value decreases if the action goes from the newest message to the oldest.
 	ToAddress uint64 `protobuf:"varint,7,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
 	// As in FindMessagesResponse.
-	Progress      float64 `protobuf:"fixed64,8,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress float64 `protobuf:"fixed64,8,opt,name=progress,proto3" json:"progress,omitempty"`
+	// For ACT_RETRY, up to 100 holds that still keep the matched messages or the query's key back. A hold on the whole
+	// group hides the holds on keys. Only key and until_unix_ms are set.
+	Holds         []*Hold `protobuf:"bytes,9,rep,name=holds,proto3" json:"holds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,11 +860,18 @@ func (x *ActOnMessagesResponse) GetProgress() float64 {
 	return 0
 }
 
+func (x *ActOnMessagesResponse) GetHolds() []*Hold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
 var File_tierq_v1_message_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x16tierq/v1/message.proto\x12\btierq.v1\x1a\x14tierq/v1/tierq.proto\"\xc3\x02\n" +
+	"\x16tierq/v1/message.proto\x12\btierq.v1\x1a\x13tierq/v1/hold.proto\x1a\x14tierq/v1/tierq.proto\"\xc3\x02\n" +
 	"\fMessageQuery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
 	"\aheaders\x18\x02 \x03(\v2\x10.tierq.v1.HeaderR\aheaders\x12(\n" +
@@ -918,7 +928,7 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\x0eHeldByConsumer\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\x04R\aaddress\x12\x1a\n" +
-	"\bconsumer\x18\x03 \x01(\tR\bconsumer\"\xa3\x02\n" +
+	"\bconsumer\x18\x03 \x01(\tR\bconsumer\"\xc9\x02\n" +
 	"\x15ActOnMessagesResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x04R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x04R\achanged\x12\x12\n" +
@@ -928,7 +938,8 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\fnext_address\x18\x06 \x01(\x04R\vnextAddress\x12\x1d\n" +
 	"\n" +
 	"to_address\x18\a \x01(\x04R\ttoAddress\x12\x1a\n" +
-	"\bprogress\x18\b \x01(\x01R\bprogress*\xe9\x01\n" +
+	"\bprogress\x18\b \x01(\x01R\bprogress\x12$\n" +
+	"\x05holds\x18\t \x03(\v2\x0e.tierq.v1.HoldR\x05holds*\xe9\x01\n" +
 	"\fMessageState\x12\x1d\n" +
 	"\x19MESSAGE_STATE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13MESSAGE_STATE_READY\x10\x01\x12\x1b\n" +
@@ -976,6 +987,7 @@ var file_tierq_v1_message_proto_goTypes = []any{
 	(*Header)(nil),                // 9: tierq.v1.Header
 	(*Filter)(nil),                // 10: tierq.v1.Filter
 	(*BrowsedMessage)(nil),        // 11: tierq.v1.BrowsedMessage
+	(*Hold)(nil),                  // 12: tierq.v1.Hold
 }
 var file_tierq_v1_message_proto_depIdxs = []int32{
 	9,  // 0: tierq.v1.MessageQuery.headers:type_name -> tierq.v1.Header
@@ -988,15 +1000,16 @@ var file_tierq_v1_message_proto_depIdxs = []int32{
 	1,  // 7: tierq.v1.ActOnMessagesRequest.act:type_name -> tierq.v1.Act
 	2,  // 8: tierq.v1.ActOnMessagesRequest.query:type_name -> tierq.v1.MessageQuery
 	7,  // 9: tierq.v1.ActOnMessagesResponse.held_messages:type_name -> tierq.v1.HeldByConsumer
-	3,  // 10: tierq.v1.MessageService.FindMessages:input_type -> tierq.v1.FindMessagesRequest
-	6,  // 11: tierq.v1.MessageService.ActOnMessages:input_type -> tierq.v1.ActOnMessagesRequest
-	5,  // 12: tierq.v1.MessageService.FindMessages:output_type -> tierq.v1.FindMessagesResponse
-	8,  // 13: tierq.v1.MessageService.ActOnMessages:output_type -> tierq.v1.ActOnMessagesResponse
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	12, // 10: tierq.v1.ActOnMessagesResponse.holds:type_name -> tierq.v1.Hold
+	3,  // 11: tierq.v1.MessageService.FindMessages:input_type -> tierq.v1.FindMessagesRequest
+	6,  // 12: tierq.v1.MessageService.ActOnMessages:input_type -> tierq.v1.ActOnMessagesRequest
+	5,  // 13: tierq.v1.MessageService.FindMessages:output_type -> tierq.v1.FindMessagesResponse
+	8,  // 14: tierq.v1.MessageService.ActOnMessages:output_type -> tierq.v1.ActOnMessagesResponse
+	13, // [13:15] is the sub-list for method output_type
+	11, // [11:13] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_message_proto_init() }
@@ -1004,6 +1017,7 @@ func file_tierq_v1_message_proto_init() {
 	if File_tierq_v1_message_proto != nil {
 		return
 	}
+	file_tierq_v1_hold_proto_init()
 	file_tierq_v1_tierq_proto_init()
 	file_tierq_v1_message_proto_msgTypes[1].OneofWrappers = []any{}
 	file_tierq_v1_message_proto_msgTypes[4].OneofWrappers = []any{}

@@ -4,6 +4,7 @@ import {createGrpcWebTransport} from '@connectrpc/connect-web';
 import {AccessService} from '../gen/tierq/v1/access_pb';
 import {CheckService} from '../gen/tierq/v1/check_pb';
 import {FleetService} from '../gen/tierq/v1/fleet_pb';
+import {HoldService} from '../gen/tierq/v1/hold_pb';
 import {LayoutService} from '../gen/tierq/v1/layout_pb';
 import {MessageService} from '../gen/tierq/v1/message_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
@@ -29,6 +30,7 @@ export const api = {
   fleet: createClient(FleetService, transport),
   groups: createClient(GroupService, transport),
   layouts: createClient(LayoutService, transport),
+  holds: createClient(HoldService, transport),
   messages: createClient(MessageService, transport),
   monitor: createClient(MonitorService, transport),
   queues: createClient(QueueService, transport),

@@ -23,6 +23,8 @@ interface Sums {
   changed: bigint;
   held: bigint;
   heldMessages: HeldByConsumer[];
+  /** A hold keeps some of the retried messages back. */
+  onHold?: boolean;
 }
 
 interface How {
@@ -33,7 +35,8 @@ interface How {
 }
 
 /** Repeats the call until all messages have had their turn. */
-async function actOn(target: Target, how: How, tell?: (progress: number) => void, signal?: AbortSignal): Promise<Sums> {
+export async function actOn(target: Target, how: How, tell?: (progress: number) => void,
+  signal?: AbortSignal): Promise<Sums> {
   const sums: Sums = {matched: 0n, changed: 0n, held: 0n, heldMessages: []};
   const parts = target.named
     ? byPartition(target.named).map(([partition, addresses]) => ({partition, addresses})) : [{query: target.query}];
@@ -44,6 +47,7 @@ async function actOn(target: Target, how: How, tell?: (progress: number) => void
         {queue: target.queue.name, group: target.group, ...part, ...how, ...place}, of(target.queue, {signal}));
       for (const count of ['matched', 'changed', 'held'] as const) sums[count] += answer[count];
       sums.heldMessages.push(...answer.heldMessages);
+      sums.onHold ||= answer.holds.length > 0;
       place = {fromPartition: answer.nextPartition, fromAddress: answer.nextAddress, toAddress: answer.toAddress};
       tell?.(answer.progress);
     } while (place.fromAddress > 0);
@@ -60,6 +64,10 @@ function Held({sums: {held, heldMessages}}: {sums: Sums}) {
   return <> {plural(held, 'is', 'are')} leased: {joined(names)}{held > namedHolders && ', …'}.</>;
 }
 
+export function OnHold({sums}: {sums: Sums}) {
+  return sums.onHold ? <> A hold still keeps messages back: lift it under Holds, in the queue's Groups tab.</> : null;
+}
+
 /** Counts once, and not again when the tab comes back: a count may read the whole queue. */
 function DryRun({target, act, progress}: {target: Target; act: Act; progress: Store<number>}) {
   const [state, setState] = useState<{sums?: Sums; problem?: Problem}>({});
@@ -72,7 +80,8 @@ function DryRun({target, act, progress}: {target: Target; act: Act; progress: St
   }, [target, act, progress]);
   return <span class="counted" role="status">
     {state.problem ? <span class="problem">The dry run failed: <ProblemText problem={state.problem}/></span>
-      : state.sums ? <b>This would change {plural(state.sums.changed, 'message')}.<Held sums={state.sums}/></b>
+      : state.sums ? <b>This would change {plural(state.sums.changed, 'message')}.<Held sums={state.sums}/>
+        <OnHold sums={state.sums}/></b>
         : 'Counting the messages…'}
     {done > 0 && done < 1 && <progress value={done} aria-label="Progress"/>}
   </span>;
@@ -131,7 +140,9 @@ export function actOnMessages(verb: Verb, target: Target, after?: () => void): A
         confirm: verb === 'remove' ? target.queue.name : undefined,
         run: async () => {
           const sums = await actOn(target, {act, takeHeld, reason}, p => progress.set(p)).finally(after);
-          return <>{plural(sums.changed, 'message was', 'messages were')} {done}.<Held sums={sums}/></>;
+          return <>
+            {plural(sums.changed, 'message was', 'messages were')} {done}.<Held sums={sums}/><OnHold sums={sums}/>
+          </>;
         },
       };
     },

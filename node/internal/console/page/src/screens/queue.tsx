@@ -16,6 +16,7 @@ import {SQSAttributes} from '../ui/sqs';
 import {DeadCount} from '../ui/stats';
 import {Explain} from './explain';
 import {Consumers, Groups} from './groups';
+import {Holds} from './holds';
 import {Messages} from './messages';
 import {Partitions} from './partitions';
 import {QueueSchedules} from './schedules';
@@ -100,6 +101,7 @@ function Tab({tab, queue, params, report}: Props & {tab: string; report: GetQueu
         <Explain queue={queue} groups={groups} partitions={partitions.length}
           keyed={info?.options?.ordering === Ordering.KEY}/>
       </div>}
+      {reads && groups.length > 0 && <Holds queue={queue} groups={groups}/>}
     </>;
     case 'metrics': return <History queue={queue}/>;
     case 'partitions': return <Partitions queue={queue} report={report}/>;
