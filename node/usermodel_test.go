@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
-	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/internal/usermodel"
@@ -39,6 +38,25 @@ func TestUsersModelCold(t *testing.T) {
 		t.Cleanup(f.requireWakes)
 		return f
 	})
+}
+
+// TestUsersModelLimits holds a fleet to docs/reference/flow-control.md. An episode is named for its seed.
+func TestUsersModelLimits(t *testing.T) {
+	testtier.Integration(t, "seconds of CPU for each episode")
+	first, began := testseed.Or(t, 1), time.Now()
+	for seed := first; !t.Failed() && (seed < first+3 || time.Since(began) < *modelFor); seed++ {
+		fleettest.Case(t, fmt.Sprint(seed), func(t *testing.T) {
+			var fleet usermodel.Fleet
+			if seed%3 == 0 {
+				fleet = &coolingModelAdapter{modelAdapter: openModelFleet(t, seed, coolsAtOnce)}
+			} else {
+				fleet = openModelFleet(t, seed, nil)
+			}
+			if err := usermodel.LimitsEpisode(t.Context(), fleet, seed); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
 }
 
 // runModel with allPairs adds episodes until every pair of features has met, because timing decides some steps.
@@ -144,11 +162,18 @@ func (f modelAdapter) awaitReplicas() {
 	for _, n := range f.running()[:len(f.Addrs())] {
 		fleettest.Await(f, func() bool {
 			v, err := n.raft.ReadCatalog(f.ctx)
-			if err != nil || !n.raft.Cold().On() {
-				return err == nil && len(n.member.InService()) == len(v.AllQueues())
+			if err != nil {
+				return false
 			}
-			return !slices.ContainsFunc(v.AllQueues(), func(q catalog.Queue) bool {
-				return n.member.Local(q.Shards[0]) == nil && !n.raft.Cold().Is(q.Shards[0])
+			var shards []uint64
+			for _, q := range v.AllQueues() {
+				shards = append(shards, q.Shards...)
+			}
+			if !n.raft.Cold().On() {
+				return len(n.member.InService()) == len(shards)
+			}
+			return !slices.ContainsFunc(shards, func(shard uint64) bool {
+				return n.member.Local(shard) == nil && !n.raft.Cold().Is(shard)
 			})
 		}, "host %d runs all replicas", n.id)
 	}

@@ -188,7 +188,8 @@ func (s *story) settle(g *group, m *message, v verb) error {
 	case result.Effect == pb.Effect_EFFECT_MAYBE || !s.during.before(d.leaseEnd):
 		return fmt.Errorf("%w: %v", errUndecided, result)
 	case c == 0 && !result.Already:
-		g.hold(m, hold, s.during.add(length), epochOf(d.receipt))
+		g.hold(m, hold, s.during.add(length), everyHome)
+		g.keepSpent(d.receipt)
 		s.settled(g, m, v, length)
 	case d.recorded && (result.Already || c == code.StaleOwner || !s.passes(c)):
 		return s.unlessGone(m, fmt.Errorf("%v has lost its recorded lease in %q: %v", m, g.name, result))

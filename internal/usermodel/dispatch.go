@@ -3,6 +3,7 @@ package usermodel
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -18,10 +19,14 @@ const slowPeriod = 10 * time.Minute
 
 // closure is a time in which a rate or a hold keeps a key or a group from getting messages.
 type closure struct {
-	key   string // "": the group
-	until span
-	epoch uint64 // of the home that certainly keeps it; 0: no home does certainly
+	key     string // "": the group
+	until   span
+	epoch   uint64 // of the home that certainly keeps it, or everyHome; 0: no home does certainly
+	spentBy string // the receipt of the delivery that has used up a rate; "" for a hold
 }
+
+// everyHome keeps a confirmed hold, and the rate that a settled or recorded delivery has used up.
+const everyHome = math.MaxUint64
 
 func (s *story) randomLimits() *pb.Limits {
 	rate := func() *pb.Rate {
@@ -47,7 +52,7 @@ func (s *story) setLimits(g *group, limits *pb.Limits) error {
 		return err
 	}
 	if limits != nil {
-		g.changeLimits(limits, s.during)
+		s.noteLimits(g, limits, s.during)
 	}
 	got, want := answer.Group.Config.Limits, g.config.Limits
 	if !proto.Equal(got, want) && (got != nil || !want.IsEmpty()) {
@@ -69,11 +74,15 @@ func (s *story) configureGroup(g *group, edit func(*pb.GroupConfig)) (*pb.Config
 		Queue: s.queue, Name: g.name, Config: have.Config, ExpectedVersion: have.ConfigVersion})
 }
 
-// changeLimits notes a change at a time. Spent tokens stay spent, so a slow rate may close anything for one period.
-func (g *group) changeLimits(limits *pb.Limits, at span) {
+// noteLimits notes a change at a time. Spent tokens stay spent, so a slow rate may close anything for one period.
+// Holds stay, unless the group no longer tells keys apart.
+func (b *books) noteLimits(g *group, limits *pb.Limits, at span) {
 	g.config.Limits, g.limitsSince = limits, at
-	for i := range g.closures {
-		g.closures[i].epoch = 0
+	byKey := slices.Contains(b.holds(g, never), "key")
+	for i, c := range g.closures {
+		if c.spentBy != "" || c.key != "" && !byKey {
+			g.closures[i].epoch = 0
+		}
 	}
 	if isSlow(limits.GetRate()) || isSlow(limits.GetRatePerKey()) {
 		g.closures = append(g.closures, closure{until: at.add(slowPeriod)})
@@ -88,10 +97,19 @@ func (g *group) spend(m *message, epoch uint64, now span) {
 		epoch = 0 // The home may not have heard of the limits.
 	}
 	if isSlow(g.config.Limits.GetRate()) {
-		g.closures = append(g.closures, closure{"", now.add(slowPeriod), epoch})
+		g.closures = append(g.closures, closure{"", now.add(slowPeriod), epoch, g.debts[m].receipt})
 	}
 	if isSlow(g.config.Limits.GetRatePerKey()) && m.key != "" {
-		g.closures = append(g.closures, closure{m.key, now.add(slowPeriod), epoch})
+		g.closures = append(g.closures, closure{m.key, now.add(slowPeriod), epoch, g.debts[m].receipt})
+	}
+}
+
+// keepSpent notes that a delivery has been settled, or its lease recorded.
+func (g *group) keepSpent(receipt string) {
+	for i, c := range g.closures {
+		if c.spentBy == receipt && c.epoch != 0 {
+			g.closures[i].epoch = everyHome
+		}
 	}
 }
 
@@ -109,9 +127,9 @@ func (b *books) holds(g *group, now span) []string {
 func (g *group) hold(m *message, what string, until span, epoch uint64) {
 	switch {
 	case what == "group":
-		g.closures = append(g.closures, closure{"", until, epoch})
+		g.closures = append(g.closures, closure{"", until, epoch, ""})
 	case what == "key" && m.key != "":
-		g.closures = append(g.closures, closure{m.key, until, epoch})
+		g.closures = append(g.closures, closure{m.key, until, epoch, ""})
 	}
 }
 
@@ -139,7 +157,7 @@ func (b *books) mayBeThrottled(g *group, m *message, now span) bool {
 // are the messages before m in the same answer.
 func (b *books) throttled(g *group, m *message, along []*message, epoch uint64, now span) string {
 	for _, c := range g.closures {
-		if (c.key == "" || c.key == m.key) && c.epoch == epoch && now.before(c.until) {
+		if (c.key == "" || c.key == m.key) && (c.epoch == epoch || c.epoch == everyHome) && now.before(c.until) {
 			return fmt.Sprintf("a rate or a hold has closed %q", c.key)
 		}
 	}

@@ -30,6 +30,7 @@ type api struct {
 	tierqv1connect.ScheduleServiceClient
 	tierqv1connect.MessageServiceClient
 	tierqv1connect.RedriveServiceClient
+	tierqv1connect.HoldServiceClient
 }
 
 type method[Q, A any] func(api, context.Context, *connect.Request[Q]) (*connect.Response[A], error)
@@ -62,6 +63,7 @@ func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *ht
 			tierqv1connect.NewScheduleServiceClient(client, "http://"+addr),
 			tierqv1connect.NewMessageServiceClient(client, "http://"+addr),
 			tierqv1connect.NewRedriveServiceClient(client, "http://"+addr),
+			tierqv1connect.NewHoldServiceClient(client, "http://"+addr),
 		})
 	}
 	return l
