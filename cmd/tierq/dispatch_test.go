@@ -1,9 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,4 +82,30 @@ func testPrioritiesOnTheCommandLine(t *testing.T) {
 	require.Contains(t, typed("send q x --priority 10", ""), "--priority 10: must be 0 to 9")
 	typed("queue create ordered --ordering key", "")
 	require.Contains(t, typed("send ordered x --priority 1", ""), "--max-in-flight-per-key 1")
+}
+
+func TestALimitWithRoomThrottlesNothing(t *testing.T) {
+	fleettest.Run(t, testALimitWithRoomThrottlesNothing)
+}
+
+// The workers use up a limit and then stop, so the backlog soon waits only for them.
+func testALimitWithRoomThrottlesNothing(t *testing.T) {
+	f := nodetest.New(t)
+	typed, await := onATerminal(t, f)
+	for q, partitions := range map[string]string{"one": "1", "four": "4"} {
+		typed("queue create "+q+" --partitions "+partitions, "")
+		limits := []string{"rate 1/1m", "rate-per-key 1/1m", "max-in-flight-per-key 1"}
+		for i, limit := range limits {
+			typed(fmt.Sprintf("group create %s g%d --lease 1m --delays 1ms --%s", q, i, limit), "")
+		}
+		typed("send "+q+" --lines --key a", strings.Repeat("m\n", 60))
+		for i, limit := range limits {
+			group := fmt.Sprintf("%s g%d --json", q, i)
+			typed("receive --max 10 --wait 20s "+group, "")
+			await(`"throttled":59`, "group explain "+group)
+			f.Advance(10 * time.Minute)
+			await(`"verdict":"ready".*no consumer asks`, "group explain "+group)
+			require.NotContains(t, typed("group lag "+q, ""), "THROTTLED", limit)
+		}
+	}
 }

@@ -105,7 +105,9 @@ func (l *Ledger) fillThrottled(v *queue.HomeView, now time.Duration, stamp queue
 		v.Throttled += uint64(throttled)
 	}
 	for key, n := range ready {
-		v.Throttled += uint64(max(n-l.keyRoom(key, nil, now), 0))
+		if l.keyRoom(key, nil, now) == 0 {
+			v.Throttled += uint64(n)
+		}
 	}
 }
 

@@ -20,6 +20,8 @@ func (k *Keeper) View(id queue.GroupID) queue.HomeView {
 	g.mu.Lock()
 	if g.refresh(); g.led != nil {
 		g.led.fill(&v, k.o.Boot(), k.o.Stamp())
+		// While nobody asks for the tokens that are left, the backlog waits for a consumer and not for the rate.
+		v.Paced = v.Paced && (v.Tokens == 0 || g.waiters.n > 0)
 	}
 	g.mu.Unlock()
 	slices.Sort(v.Held)

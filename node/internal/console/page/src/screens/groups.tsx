@@ -27,7 +27,9 @@ function GroupState({group, report}: {group: Group; report: GetQueueStatsRespons
   if (partsOf(group).some(part => part.inFlight > 0 && part.inFlight >= (part.config?.maxInFlight ?? 0))) {
     return <Warn>at its in-flight limit</Warn>;
   }
-  if (group.account?.throttled) return <>{num(group.account.throttled)} are throttled by a limit or a key on hold</>;
+  const {ready = 0n, throttled = 0n} = group.account ?? {};
+  const unattended = ready > throttled && group.inFlight === 0n && group.waitingReceives === 0n;
+  if (throttled > 0 && !unattended) return <>{plural(throttled, 'is', 'are')} throttled by a limit or a hold</>;
   if (group.inFlight > 0) return <>consumers are working</>;
   if (group.waitingReceives > 0) return <>consumers are waiting for messages</>;
   if (group.unfinished === 0n) return <>nothing to do</>;
