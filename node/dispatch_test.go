@@ -99,10 +99,10 @@ func testLimitsOutliveOlderPrograms(f *partitionFleet) {
 	everywhere(3, "none", 0)
 }
 
-// Each of four partitions has one token. Polls of one message meet all of them at once, and give three back.
+// Four partitions share four tokens. Polls of one message meet all partitions at once, and give three messages back.
 func testForwardedPollsKeepTheRate(f *partitionFleet) {
 	f.queue("paced", 4, nil)
-	f.ensure("paced", client.GroupSpec{Rate: hourly, Lease: time.Hour})
+	f.ensure("paced", client.GroupSpec{Rate: client.Rate{Count: 1, Period: time.Hour, Burst: 4}, Lease: time.Hour})
 	poll := func(wait uint32) []*tierqv1.Message {
 		res, err := f.groupsAt(1).Receive(f.ctx, connect.NewRequest(&tierqv1.ReceiveRequest{
 			Queue: "paced", Group: "g", Forward: true, WaitMs: &wait}))

@@ -278,6 +278,7 @@ func (n *Node) serve(ls Listeners) {
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
+		n.raft.Peers().Handle(peerv1connect.NewLimitServiceHandler(n.member.LimitService()))
 		n.stops.Mount()
 		n.expectBackups()
 		n.probes.collector.Add("quotas", n.quotas)
@@ -288,6 +289,7 @@ func (n *Node) serve(ls Listeners) {
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
 			Messages: find, GroupHolds: groupHolds{n}, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
 			RecordBackup: n.member.RecordBackup,
+			CopyHold:     n.member.CopyHold,
 			Backend:      n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,

@@ -35,6 +35,7 @@ func testSQS(t *testing.T) {
 	s.run("native clients", testSQSBesideNativeClients)
 	s.run("queues", testSQSQueues)
 	s.run("limits and priorities", testSQSDispatch)
+	s.run("one rate for all partitions", testSQSGroupRate)
 	s.run("move tasks", testSQSMoveTasks)
 	s.run("a policy goes away", testSQSPolicyGoesAway)
 	s.run("attributes follow the engine", testSQSAttributesFollowTheEngine)

@@ -22,7 +22,7 @@ type Rate struct {
 // Limits slow a group's hand-outs down. Homes give them their effect, and apply only stores them. They need
 // LevelLimits.
 type Limits struct {
-	Rate              Rate   // of the group; each partition gets an equal share
+	Rate              Rate   // of the group, over all partitions
 	RatePerKey        Rate   // of each key, in each partition
 	MaxInFlightPerKey uint32 // 0: no limit
 }

@@ -126,8 +126,19 @@ func (s *Server) MatchGroups(ctx context.Context, queueName string, from, to int
 			return false, route.OfPartition(uint32(p), err)
 		}
 	}
-	return g.changes == 0, nil
+	if g.changes > 0 || s.copyHold == nil {
+		return g.changes == 0, nil
+	}
+	for name := range want {
+		if err := s.copyHold(ctx, queueName, name, from, to); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
 }
+
+// CopyHoldFunc gives the partitions from..to-1 the hold that a group has in partition 0, if any.
+type CopyHoldFunc func(ctx context.Context, queueName, group string, from, to int) error
 
 // matching is one look at all groups.
 type matching struct {

@@ -63,6 +63,7 @@ type Server struct {
 	replication replicationService
 	layouts     Layouts
 	backups     backupService
+	copyHold    CopyHoldFunc
 	schedules   Schedules
 	search      SearchFunc
 	messages    Messages
@@ -95,6 +96,8 @@ type Options struct {
 	// Hold and RecordBackup serve BackupService; nil refuses the call.
 	Hold         HoldFunc
 	RecordBackup RecordBackupFunc
+	// CopyHold is called by MatchGroups; nil copies no hold.
+	CopyHold CopyHoldFunc
 	// Layouts serves LayoutService; nil leaves that service out.
 	Layouts Layouts
 	// Schedules serves ScheduleService; nil leaves that service out.
@@ -146,7 +149,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.backups = backupService{o.Hold, o.RecordBackup}
+	s.backups, s.copyHold = backupService{o.Hold, o.RecordBackup}, o.CopyHold
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
 	s.groupHolds = o.GroupHolds
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels

@@ -21,7 +21,7 @@ const (
 	// ScopeKey holds all messages of its key. The queue must have key order, or the group must be fair or have a limit
 	// per key.
 	ScopeKey Scope = "key"
-	// ScopeGroup holds all messages of the group in the message's partition.
+	// ScopeGroup holds all messages of the group, in all partitions.
 	ScopeGroup Scope = "group"
 )
 
@@ -95,7 +95,7 @@ func (l *consumer) takeHeld(j *job, scope Scope) []*job {
 		return nil
 	}
 	return l.backlog.takeAll(func(other *job) bool {
-		return other.Partition == j.Partition && (scope == ScopeGroup || string(other.Key) == string(j.Key))
+		return scope == ScopeGroup || other.Partition == j.Partition && string(other.Key) == string(j.Key)
 	})
 }
 

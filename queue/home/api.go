@@ -63,6 +63,9 @@ type Options struct {
 	// Account returns the account that a group is charged to, whenever this process begins to serve the group.
 	// Defaults to no bounds but those of each group.
 	Account func() *Account
+	// Siblings makes a group's rate and hold cover all partitions of the queue. If it is nil, this partition has an
+	// equal share of each rate, and its own holds.
+	Siblings Siblings
 	// UntilBeat returns how long patient acks should wait for the host's other small commands. Nil means no wait.
 	UntilBeat func() time.Duration
 	// OnReadFailed hears of each failed read of the state. It must not block, or call the keeper. May be nil.

@@ -111,6 +111,9 @@ type limiter struct {
 
 	version uint64 // the greatest of any bucket
 	store   bucketStore
+
+	hasSiblings bool
+	supply      *tokenSupply // nil: hand-outs spend the group's bucket directly
 }
 
 // newLimiter gives each bucket one token, since an earlier home may have spent the others.
@@ -126,6 +129,9 @@ func newLimiter(limits queue.Limits, partitions uint32, now time.Duration) limit
 func (t *limiter) set(limits queue.Limits, now time.Duration) {
 	group, key := paceOf(limits.Rate, t.partitions), paceOf(limits.RatePerKey, 1)
 	t.group.fullAt = group.convert(t.groupPace, t.group.fullAt, now)
+	if limits.Rate != t.limits.Rate {
+		t.supply = nil // place makes the next one.
+	}
 	if key != t.keyPace {
 		t.store.cache = nil
 		t.unknown.fullAt = key.convert(t.keyPace, t.unknown.fullAt, now)
@@ -145,8 +151,18 @@ func (t *limiter) divide(partitions uint32, now time.Duration) {
 	}
 }
 
-// room is how many messages the group may hand out now.
-func (t *limiter) room(now time.Duration) int { return t.group.room(t.groupPace, now) }
+// room is how many messages the group may hand out now, as far as this home knows.
+func (t *limiter) room(now time.Duration) int {
+	room := t.group.room(t.groupPace, now)
+	switch s := t.supply; {
+	case s == nil || now < t.group.heldUntil:
+		return room
+	case s.failure != nil:
+		return s.usable(now)
+	default:
+		return max(room, s.usable(now))
+	}
+}
 
 func (t *limiter) opensAt() time.Duration { return t.group.opensAt(t.groupPace) }
 
@@ -184,10 +200,19 @@ func (t *limiter) keyOpensAt(key flowKey, out int) time.Duration {
 	return t.bucketOf(key).opensAt(t.keyPace)
 }
 
+// spendGroup takes n tokens from the group's bucket. A negative n returns tokens.
+func (t *limiter) spendGroup(n int, now time.Duration) {
+	if t.group.fullAt = max(t.group.fullAt, now) + time.Duration(n)*t.groupPace.interval; isLong(t.limits.Rate) {
+		t.touch(&t.group)
+	}
+}
+
 // spend takes the tokens of one hand-out.
 func (t *limiter) spend(key flowKey, now time.Duration) {
-	if t.group.spend(t.groupPace, now); isLong(t.limits.Rate) {
-		t.touch(&t.group)
+	if t.supply != nil {
+		t.supply.tokens--
+	} else {
+		t.spendGroup(1, now)
 	}
 	if key != 0 && t.keyPace.interval != 0 {
 		t.change(key, t.savesKeys(), now, func(b *bucket) { b.spend(t.keyPace, now) })
@@ -196,8 +221,10 @@ func (t *limiter) spend(key flowKey, now time.Duration) {
 
 // refund returns the tokens of a hand-out that has reached no consumer.
 func (t *limiter) refund(key flowKey, now time.Duration) {
-	if t.group.fullAt -= t.groupPace.interval; isLong(t.limits.Rate) {
-		t.touch(&t.group)
+	if t.supply != nil {
+		t.supply.unused++
+	} else {
+		t.spendGroup(-1, now)
 	}
 	if key != 0 && t.keyPace.interval != 0 {
 		t.change(key, t.savesKeys(), now, func(b *bucket) { b.fullAt -= t.keyPace.interval })

@@ -181,7 +181,7 @@ func (t *limiter) stored(key flowKey) *bucket {
 
 // spendForgotten takes the token of a key for a hand-out of an earlier home, which may not have stored it.
 func (t *limiter) spendForgotten(key flowKey, now time.Duration) {
-	if t.isStored(t.limits.Rate) && t.groupPace.room(t.group.fullAt, now) > 0 {
+	if t.supply == nil && t.isStored(t.limits.Rate) && t.groupPace.room(t.group.fullAt, now) > 0 {
 		t.change(0, true, now, func(b *bucket) { b.spend(t.groupPace, now) })
 	}
 	if key != 0 && t.isStored(t.limits.RatePerKey) && t.keyPace.room(t.bucketOf(key).fullAt, now) > 0 {

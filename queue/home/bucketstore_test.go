@@ -157,7 +157,8 @@ func TestHoldsAreListedInPagesAndLifted(t *testing.T) {
 		r.create("g", r.replicas[0], fair)
 		r.sendKeys("abcabc")
 		releaseWith(t, k, ReleaseOptions{Delay: time.Hour, Hold: HoldKey}, get(t, k, ReceiveRequest{Max: 3})...)
-		require.NoError(t, k.HoldGroup(within(time.Second), "g", time.Hour))
+		anHour := func() (time.Duration, error) { return time.Hour, nil }
+		require.NoError(t, k.CopyHold(within(time.Second), "g", anHour))
 		first, next, err := k.Holds("g", 0, 3)
 		require.NoError(t, err)
 		rest, next, err := k.Holds("g", next, 3)

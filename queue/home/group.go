@@ -69,7 +69,7 @@ func (g *group) pump() {
 	}
 	faults := g.faults.count
 	served := moment{g.k.o.Boot(), g.k.o.Stamp()} // Whatever becomes ready from here on may be missed by serve.
-	again := g.serve()
+	again := min(g.serve(), g.supplyTokens())
 	g.dismissShort()
 	now, stamp := g.k.o.Boot(), g.k.o.Stamp()
 	if l := g.led; l != nil {
@@ -88,6 +88,8 @@ func (g *group) pump() {
 		l.runOut(now, stamp)
 		l.recordDue(now, stamp)
 		g.flush(l, now, stamp)
+		g.spreadHold(now)
+		again = min(again, g.serveTokens(now))
 		again = min(again, g.refuseStarved(now), l.nextEvent(served.now, served.stamp, g.waiters.n > 0))
 		l.peak = max(l.peak, l.weight())
 		l.share.report(l.leased, l.weight(), g.starved())
@@ -266,7 +268,7 @@ func (g *group) prepare() (again time.Duration, ok bool) {
 // build makes the ledger of the present epoch from the state, which includes its Home, at a stamp that is not 0.
 func (g *group) build(stamp queue.Stamp) error {
 	l, err := newLedger(g.k.o.Reader, &g.k.marks, g.info, g.k.o.Reader.Meta().Options, g.k.o.Rand, g.k.o.Boot(), stamp,
-		g.charge)
+		g.charge, g.joinSiblings)
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ const (
 	recording                    // a failure or dead letter is being recorded, after which something may be ready
 	unreadable                   // a read of the state has failed
 	throttled                    // the group has no token, or is held
+	noToken                      // something is ready, but partition 0 has not granted a token
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take
@@ -48,7 +49,7 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 	if room <= 0 {
 		return out, why, nil
 	}
-	if room = min(room, l.limits.room(now)); room == 0 {
+	if room = min(room, l.limits.inHand(now)); room == 0 {
 		return out, throttled, nil
 	}
 	messages := l.reader.Messages()

@@ -29,6 +29,7 @@ func (l *Ledger) holdFor(e *entry, o ReleaseOptions, now time.Duration) {
 	origin := &holdOrigin{address: e.address}
 	if o.Hold == HoldGroup {
 		l.limits.hold(0, origin, now+o.Delay, now)
+		l.spread.until = l.limits.group.heldUntil
 		return
 	}
 	if e.flow == 0 {
@@ -40,15 +41,6 @@ func (l *Ledger) holdFor(e *entry, o ReleaseOptions, now time.Duration) {
 		origin.key = bytes.Clone(m.Key)
 	}
 	l.limits.hold(e.flow, origin, now+o.Delay, now)
-}
-
-// HoldGroup closes a group in this partition for at most MaxHold, as a release does. Errors are those of Act.
-func (k *Keeper) HoldGroup(ctx context.Context, name string, d time.Duration) error {
-	return k.withLedger(ctx, name, func(g *group) error {
-		now := k.o.Boot()
-		g.led.limits.hold(0, nil, now+min(d, MaxHold), now)
-		return g.saveLimits(ctx, 0)
-	})
 }
 
 // Holds lists a page of a group's holds, the group's own first. Start at 0, and go on at next until that is 0; a page
@@ -127,6 +119,9 @@ func (k *Keeper) LiftHolds(ctx context.Context, name string, what Lift) (lifted 
 					keys = append(keys, flowKey(b.Hash))
 				}
 			}
+			if from == 0 {
+				g.led.spread.lift()
+			}
 			g.led.liftHolds(keys, k.o.Boot())
 			lifted, from = lifted+len(keys), next
 			return g.saveLimits(ctx, keys...)
@@ -184,7 +179,7 @@ func (g *group) saveLimits(ctx context.Context, keys ...flowKey) error {
 			if err := g.enter(); err != nil {
 				return err
 			}
-			return code.New(code.Unavailable, "group %q changed meanwhile: repeat the call", g.info.Name)
+			return g.changedMeanwhile()
 		}
 		l.limits.saved(cmd.Buckets)
 	}

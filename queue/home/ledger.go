@@ -95,6 +95,8 @@ type Ledger struct {
 	spills     spills
 	keyRange   keyRange
 	limits     limiter
+	line       tokenLine // in partition 0
+	spread     holdSpread
 	series     actSeries
 	closed     entryHeap // heads of closed keys, by the time at which the key opens
 	leases     entryHeap // by deadline

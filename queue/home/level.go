@@ -97,7 +97,7 @@ func (l *Ledger) beginTake(now time.Duration) {
 				l.levels.at(uint8(priority)).last = a
 			}
 		}
-		l.limits.divide(meta.Options.Partitions, now)
+		l.limits.place(&meta, now)
 	}
 	for _, lv := range l.levels.inOrder {
 		lv.pages = 0

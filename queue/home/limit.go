@@ -190,6 +190,8 @@ func (l *Ledger) throttle(key []byte, now time.Duration) Throttle {
 		return Throttle{Limit: LimitKeyLeases}
 	case closed:
 		return Throttle{Limit: LimitKeyRate, For: b.opensAt(t.keyPace) - now}
+	case t.room(now) == 0 && t.opensAt() <= now: // Partition 0 has not answered.
+		return Throttle{Limit: LimitRate, For: tokenRetry}
 	case t.room(now) == 0:
 		return Throttle{Limit: LimitRate, For: t.opensAt() - now}
 	}

@@ -106,6 +106,9 @@ func (g *group) drain(ctx context.Context) {
 	// Whatever ends the wait, the move goes on: an unresolved command is fenced by the new epoch.
 	_ = g.await(ctx, false, func() (bool, error) { return g.led == nil || g.led.idle(), nil })
 	if g.led != nil {
+		if g.led.line.grants > 0 { // The group's counters here do not tell the next home what other partitions spent.
+			g.led.limits.touch(&g.led.limits.group)
+		}
 		_ = g.saveLimits(ctx, g.led.limits.unsavedKeys()...)
 	}
 }

@@ -63,6 +63,7 @@ func (k *Keeper) Idle() bool {
 	for _, g := range k.list(nil) {
 		g.mu.Lock()
 		busy := g.moving || g.obtaining || g.wanted > 0 || g.led != nil && (g.led.leased > 0 || !g.led.idle())
+		busy = busy || g.led != nil && g.led.callsSiblings()
 		g.mu.Unlock()
 		if busy {
 			return false

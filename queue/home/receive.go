@@ -18,6 +18,7 @@ type waiter struct {
 	short      bool // does not wait for messages, only for the home lease
 	patient    bool // waits for the lease quota too
 	conclusive bool // see ReceiveRequest
+	shared     bool // its tokens come from partition 0
 	why        hindrance
 	finished   bool
 	ch         chan struct{} // closed when finished; nil: nobody is parked on it
@@ -107,7 +108,8 @@ func (l *waiters) failAll(err error) {
 //	GroupPaused       the wait ended with the group or queue paused
 //	ReadOnlyDegraded, NoLeader …  the wait ended without the home lease: the shard has no quorum
 //	Internal          the wait ended while the state could not be read: code.Unreadable
-//	Unavailable       the wait of a Conclusive receive ended before the home lease or a read
+//	Unavailable       the wait of a Conclusive receive ended before the home lease or a read, or partition 0 does not
+//	                  answer for the group's rate
 //	DeadlineExceeded  ctx ended
 func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) ([]Delivery, error) {
 	if err := req.check(); err != nil {
@@ -174,6 +176,7 @@ func (g *group) join(w *waiter) error {
 	g.pump()
 	if !w.finished {
 		w.ch = make(chan struct{})
+		w.shared = w.short && g.info.Config.Limits.Rate.Count != 0 && SharesRates(new(g.k.o.Reader.Meta()))
 	}
 	return nil
 }
@@ -182,6 +185,9 @@ func (g *group) join(w *waiter) error {
 func (g *group) park(w *waiter, wait time.Duration) {
 	if w.short {
 		wait = 2 * g.k.o.HomeLease / 3 // for the home lease; dismissShort ends it earlier
+		if w.shared {
+			wait += g.k.o.HomeLease // Partition 0 may be cold, or have a new home.
+		}
 		if w.conclusive {
 			wait = 2 * g.k.o.HomeLease // A new home first waits out the lease of the old one.
 		}
@@ -215,9 +221,9 @@ func (g *group) dismiss(w *waiter) {
 	g.note()
 }
 
-// dismissShort answers receives that do not wait, unless the home lease, a read or a record is on its way.
+// dismissShort answers receives that do not wait, unless the home lease, a read, a record or a token is on its way.
 func (g *group) dismissShort() {
-	if g.waiters.shorts == 0 || g.why == gated || g.why == reading || g.why == recording {
+	if g.waiters.shorts == 0 || g.why == gated || g.why == reading || g.why == recording || g.awaitsTokens() {
 		return
 	}
 	for w := g.waiters.first; w != nil; {
@@ -246,6 +252,8 @@ func (g *group) reason(w *waiter) error {
 		return code.New(code.GroupPaused, "group %q or its queue is paused: resume it", g.info.Name)
 	case gated:
 		return g.gateReason()
+	case noToken:
+		return g.tokenFailure()
 	case unreadable:
 		return code.Unreadable(g.faults.last)
 	}
@@ -255,7 +263,8 @@ func (g *group) reason(w *waiter) error {
 // tooEarlyFor says whether a conclusive receive may have a message that the home cannot hand out yet.
 func (g *group) tooEarlyFor(w *waiter) bool {
 	why := cmp.Or(w.why, g.why)
-	return w.conclusive && (why == gated || why == reading || g.k.gate(&g.term, g.k.o.Boot()) == GateWaiting)
+	return w.conclusive && (why == gated || why == reading || g.awaitsTokens() ||
+		g.k.gate(&g.term, g.k.o.Boot()) == GateWaiting)
 }
 
 // inconclusive refuses a receive to which "nothing" would say too much.

@@ -18,7 +18,7 @@ type Hold uint8
 const (
 	HoldNothing Hold = iota
 	HoldKey          // the key of each message that has one
-	HoldGroup        // the group, in this partition
+	HoldGroup        // the group; see AwaitHold for the other partitions
 )
 
 // ReleaseOptions change a release. The zero value is a plain Release.

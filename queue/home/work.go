@@ -47,6 +47,6 @@ func (k *Keeper) Work(ctx context.Context, group string) (w Work, err error) {
 	}
 	w.Waiting = k.gate(&g.term, now) == GateWaiting
 	ready, err := l.ready(now, k.o.Stamp())
-	w.Ready = ready || l.unread
+	w.Ready = ready || l.unread || l.limits.supply.answersSoon()
 	return w, err
 }

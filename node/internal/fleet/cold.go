@@ -52,6 +52,7 @@ func (m *Member) readCold(shard uint64, barrier error, read func(*partition.Part
 		own, _ := p.OnHost(m.id)
 		read(partition.Cold(partition.ColdOptions{
 			Shard: shard, Host: m.id, Self: own.ID, State: state, Raft: m.raft, Fleet: m, Lobby: &m.lobby, Barrier: barrier,
+			Siblings: m.Siblings(shard),
 		}))
 	})
 }

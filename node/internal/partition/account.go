@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/home"
 )
 
 // Rest is how long a costly count of a group stays in use for each of its steps. A step takes under a microsecond, so
@@ -52,10 +53,18 @@ func (p *Partition) Account(g *queue.GroupInfo, rest Rest) (queue.Account, error
 }
 
 func (p *Partition) count(g *queue.GroupInfo, rest Rest) (queue.Account, error) {
+	var shared home.GroupLimit
+	if rest != ForScrapes { // A scrape waits for no other host.
+		shared, _ = p.sharedLimit(g) // Without an answer the view has what the home last heard.
+	}
 	c := &p.counts
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	view := p.homeView(g.ID)
+	if shared.Paced && shared.HeldFor == 0 {
+		view.Tokens = uint64(shared.Tokens) // The rule of home.Keeper.View follows, for the real bucket.
+		view.Paced = view.Tokens == 0 || view.Paced && p.Presences()[g.ID].Waiters > 0
+	}
 	now := cmp.Or(p.raft.Stamp(), p.reader.Meta().Clock) // A host that distrusts its clock has no stamp.
 	if k, ok := c.kept[g.ID]; ok && k.epoch == g.Epoch {
 		k.Throttled = view.Throttles(k.Ready)

@@ -116,6 +116,7 @@ type ColdOptions struct {
 	Raft        *host.RaftHost
 	Fleet       Fleet
 	Lobby       *Lobby
+	Siblings    Siblings
 	// Barrier is the outcome of the read barrier that came before.
 	Barrier error
 }
@@ -125,7 +126,7 @@ type ColdOptions struct {
 func Cold(o ColdOptions) *Partition {
 	p := &Partition{
 		shard: o.Shard, self: o.Self, host: o.Host, reader: o.State, fleet: o.Fleet, lobby: o.Lobby,
-		boot: o.Raft.Clock().Boot,
+		boot: o.Raft.Clock().Boot, siblings: o.Siblings,
 	}
 	p.raft = coldRaft{hostRaft{h: o.Raft, shard: o.Shard}, o.Barrier}
 	return p

@@ -11,6 +11,17 @@ import (
 
 // limited explains what a limit or a hold keeps back; false if nothing does.
 func (x *explainer) limited(t home.Throttle, key []byte) bool {
+	if t.Limit == home.LimitNone || t.Limit == home.LimitRate {
+		switch shared, err := x.p.sharedLimit(&x.group); {
+		case err != nil:
+			x.say("rate-limit", "partition 0 counts the group's rate, and does not answer: deliveries wait for it")
+			return true
+		case shared.Paced && shared.Tokens == 0:
+			t.Limit, t.For = home.LimitRate, shared.NextIn
+		case shared.Paced && x.account.Throttled == 0:
+			return false
+		}
+	}
 	if t.For > 0 {
 		x.out.NotBefore = x.now + queue.Stamp((t.For + time.Millisecond - 1).Milliseconds())
 	}
@@ -39,7 +50,7 @@ func (x *explainer) limited(t home.Throttle, key []byte) bool {
 }
 
 func (x *explainer) share() string {
-	if n := x.meta.Options.Partitions; n > 1 {
+	if n := x.meta.Options.Partitions; n > 1 && !home.SharesRates(&x.meta) {
 		return fmt.Sprintf(", of which each of the %d partitions gets an equal share", n)
 	}
 	return ""

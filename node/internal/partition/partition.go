@@ -112,6 +112,7 @@ type Partition struct {
 	log     *zap.Logger
 
 	asleep     func(shard uint64) bool
+	siblings   Siblings
 	candidates *candidates
 	gate       consumerGate
 	leases     leaseWatch
@@ -147,6 +148,7 @@ type Options struct {
 	Fleet       Fleet
 	Quotas      Quotas
 	Targets     outbox.Targets
+	Siblings    Siblings
 	// LeaderFor returns the replica that should lead a queue of one partition; 0: whoever does.
 	LeaderFor  func(shard uint64) queue.ReplicaID
 	ManyShards bool                   // the housekeeper looks less often
@@ -167,7 +169,7 @@ func Open(o Options) (*Partition, error) {
 	if o.ManyShards {
 		p.tick = housekeepTickMany
 	}
-	p.asleep, p.stops = o.Raft.Asleep, o.Stops
+	p.asleep, p.stops, p.siblings = o.Raft.Asleep, o.Stops, o.Siblings
 	p.woken.Store(o.Raft.Cold().On())
 	p.unjudged.Store(p.woken.Load())
 	p.fence.refusal = func() *code.Error {
@@ -192,6 +194,7 @@ func Open(o Options) (*Partition, error) {
 		Stamp:     p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(), Rested: o.Raft.Cold().Rested(o.Shard),
 		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
+		Siblings:     o.Siblings,
 		OnEvicted:    o.Metrics.evicted.Inc,
 		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
 	})

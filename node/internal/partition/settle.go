@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,6 +51,10 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 	}
 	if p.fence.isClosed() {
 		return nil, doubted()
+	}
+	released := func(it home.ItemResult) bool { return it.Code == code.OK }
+	if r.Hold == api.HoldGroup && slices.ContainsFunc(items, released) {
+		warning = p.awaitHold(ctx, r.Group, warning)
 	}
 	out := make([]api.SettleResult, len(items))
 	ok := 0

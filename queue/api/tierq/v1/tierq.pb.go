@@ -2568,7 +2568,7 @@ func (x *FilterTerm) GetPrefixes() []string {
 // key order, a per-key limit makes the group fair. A message without a key is subject only to the group's rate.
 type Limits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The delivery rate of the whole group, including retries. Each partition gets an equal share. If absent, there is no
+	// The delivery rate of the whole group, including retries, over all partitions of the queue. If absent, there is no
 	// limit.
 	Rate *Rate `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
 	// The delivery rate of each key. If absent, there is no limit.
@@ -4743,7 +4743,7 @@ type ReleaseRequest struct {
 	Leaving string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// The messages are redelivered after this long. The delay is cut as in NackRequest.
 	DelayMs uint64 `protobuf:"varint,8,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
-	// "key" puts each message's key on hold, and "group" puts the group on hold in each message's partition. Nothing on
+	// "key" puts each message's key on hold, and "group" puts the group on hold in all partitions. Nothing on
 	// hold is delivered during delay_ms, which is then cut to 12 h. "key" requires key order, a fair group or a per-key
 	// limit; otherwise only the message is delayed. A hold ends if the group's home changes.
 	Hold string `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
