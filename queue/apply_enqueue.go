@@ -291,6 +291,7 @@ func (e *enqueuer) store(h messageHead, m *Message) Address {
 		h.flags |= flagIf(!mayGo, messageDied) // only for the index, which keeps a letter
 		e.keepUnmatched(a, &h)
 	}
+	e.noteStored(a, m)
 	c.Messages++
 	c.Bytes += h.size
 	c.Published++

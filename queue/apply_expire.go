@@ -245,6 +245,7 @@ func (x *expirer) redrive(c *ExpireEntry, e *entryState) bool {
 	x.g.c.Dead--
 	x.g.c.Retrying++
 	x.g.c.Redriven++
+	x.noteRedriven(c.Address)
 	x.event.Redrive = true
 	return true
 }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/tierq/tierq/queue/code"
@@ -31,6 +32,7 @@ func (t *tx) changeSchedule(c *ScheduleChange, r *Result) {
 		return
 	}
 	m.scheduleVersion++
+	was := s.ScheduleSpec
 	s.ScheduleSpec, s.Version, r.Version = *c.Spec, m.scheduleVersion, m.scheduleVersion
 	m.Schedules, m.scheduleBytes = m.Schedules+1, m.scheduleBytes+uint64(s.Bytes())
 	if !exists {
@@ -39,7 +41,25 @@ func (t *tx) changeSchedule(c *ScheduleChange, r *Result) {
 	if now := uint64(t.stamp / 1000); (!exists || c.Restart) && (s.After < now || s.After > now+ScheduleAheadSeconds) {
 		s.After = now
 	}
+	if m.FormatLevel >= LevelKeep {
+		t.followChange(&s, &was, c.Restart)
+	}
 	t.putSchedule(&s)
+}
+
+// followChange updates what a record remembers of its runs after its definition has changed.
+func (t *tx) followChange(s *Schedule, was *ScheduleSpec, restart bool) {
+	if s.Timing != was.Timing || s.WallAt > s.After {
+		s.Wall, s.WallAt = 0, 0
+	}
+	if restart || !s.SkipIfPending {
+		s.SkippedInRow, s.SkippingSince = 0, 0
+	}
+	if !s.SkipIfPending {
+		s.OtherRuns = nil
+	} else if !was.SkipIfPending {
+		s.OtherRuns = t.findRuns(s.Name)
+	}
 }
 
 func (t *tx) schedule(name string) (s Schedule, ok bool) {
@@ -67,7 +87,8 @@ func (p *Publish) validateFiring() *code.Error {
 // fire applies a publish of ProducerSchedule: the key of its messages names the schedule, the producer's id and epoch
 // are the schedule's id and version, and each seq is a time. The messages and the record are written together.
 //
-// Refused as a whole: MutationFenced unless the schedule exists with that version, and is not paused.
+// Refused as a whole: MutationFenced unless the schedule exists with that version, and is not paused. With a Firing,
+// the record must also be the one that the leader has read: another leader may have fired the same wall time since.
 // Per message: a duplicate, without an address, unless the time is above the schedule's After; Skipped by
 // SkipIfPending; or what refuses other messages. A refusal holds for the later times too, which would pass the refused
 // one for good.
@@ -87,6 +108,9 @@ func (e *enqueuer) fire(p *Publish) PublishResult {
 		}
 	}
 	if s.After != after {
+		if p.Firing != nil {
+			s.Skipped += uint64(p.Firing.Superseded)
+		}
 		e.putSchedule(s)
 	}
 	return PublishResult{Code: code.OK, Last: e.meta.Last, Messages: e.results[from:len(e.results):len(e.results)]}
@@ -97,60 +121,59 @@ func (e *enqueuer) fireOne(s *Schedule, p *Publish, m *Message) MessageResult {
 	switch {
 	case at <= s.After:
 		return MessageResult{Code: code.OK, Duplicate: true}
-	case s.SkipIfPending && e.pending(s.LastAddress):
-		s.After = at
-		s.Skipped++
+	case s.SkipIfPending && e.hasPendingRun(s):
+		s.pass(p, at)
+		if s.Skipped++; e.meta.FormatLevel >= LevelKeep {
+			s.SkippedInRow, s.SkippingSince = s.SkippedInRow+1, cmp.Or(s.SkippingSince, at)
+		}
 		return MessageResult{Code: code.Skipped}
 	}
 	if c := e.admit(m, &e.meta.Counters); c != code.OK {
 		return MessageResult{Code: c}
 	}
-	s.After, s.LastTime, s.LastAddress = at, at, e.append(p, m)
+	s.pass(p, at)
+	s.LastTime, s.LastAddress = at, e.append(p, m)
+	s.OtherRuns, s.SkippedInRow, s.SkippingSince = nil, 0, 0
 	s.Fired++
 	return MessageResult{Code: code.OK, Address: s.LastAddress}
 }
 
-// scheduleOf returns the schedule of a firing as this command has left it; nil if the firing does not fit. An Enqueue
-// may not see its own writes, so the command remembers the records.
-func (e *enqueuer) scheduleOf(p *Publish) *Schedule {
-	name := string(p.Messages[0].Key)
-	s := e.schedules[name]
-	if s == nil {
-		stored, ok := e.schedule(name)
-		if !ok {
-			return nil
-		}
-		if s = &stored; e.schedules == nil {
-			e.schedules = map[string]*Schedule{}
-		}
-		e.schedules[name] = s
+// pass moves the record to a time of a publish.
+func (s *Schedule) pass(p *Publish, at uint64) {
+	s.After = at
+	if p.Firing != nil && p.Firing.Wall != 0 {
+		s.Wall, s.WallAt = p.Firing.Wall+at-uint64(p.Messages[0].Seq), at
 	}
-	if s.ID != p.Producer.ID || s.Version != p.ProducerEpoch || s.Paused {
+}
+
+// scheduleOf returns the schedule of a firing; nil if the firing does not fit.
+func (e *enqueuer) scheduleOf(p *Publish) *Schedule {
+	s := e.currentSchedule(string(p.Messages[0].Key))
+	if s == nil || s.ID != p.Producer.ID || s.Version != p.ProducerEpoch || s.Paused ||
+		p.Firing != nil && p.Firing.After != s.After {
 		return nil
 	}
 	return s
 }
 
+// currentSchedule returns a schedule as this command has left it, or nil. An Enqueue may not see its own writes, so the
+// command remembers the records.
+func (e *enqueuer) currentSchedule(name string) *Schedule {
+	if e.schedules[name] == nil {
+		stored, ok := e.schedule(name)
+		if !ok {
+			return nil
+		}
+		if e.schedules == nil {
+			e.schedules = map[string]*Schedule{}
+		}
+		e.schedules[name] = &stored
+	}
+	return e.schedules[name]
+}
+
 // mayFire is mayStore for a firing.
 func (e *enqueuer) mayFire(p *Publish, m *Message) bool {
 	s := e.scheduleOf(p)
-	return s != nil && uint64(m.Seq) > s.After && (!s.SkipIfPending || m == &p.Messages[0] && !e.pending(s.LastAddress))
-}
-
-// pending says whether a message is stored, and some group that wants it has neither finished nor buried it. In a work
-// queue without groups a message waits for the first group.
-func (t *tx) pending(a Address) bool {
-	if a > t.s.meta.Last {
-		return true // of this command
-	}
-	value, _, stored := t.stored(a)
-	if !stored || len(t.liveGroups()) == 0 {
-		return stored && t.meta.Options.Mode == ModeWork
-	}
-	var c candidate
-	check(verifyChecksum(a, value))
-	c.read(value)
-	return slices.ContainsFunc(t.allGroups(), func(g *group) bool {
-		return a > g.start && !t.isFinished(g, a) && !t.isDead(g.id, a) && g.filterAt(a).match(&c)
-	})
+	return s != nil && uint64(m.Seq) > s.After && (!s.SkipIfPending || m == &p.Messages[0] && !e.hasPendingRun(s))
 }

@@ -38,6 +38,7 @@ const (
 	flagWhole
 	flagRequeue
 	flagLatest   // a stamp follows the flags and the name
+	flagFiring   // only for ProducerSchedule: a Firing follows that stamp
 	publishFlags = flagContiguous | flagAtomic | flagCheckLast | flagOnly | flagWhole | flagRequeue | flagLatest
 )
 
@@ -172,6 +173,7 @@ func (d *decoder) enqueue(s Stamp) *Enqueue {
 
 func (p *Publish) append(dst []byte) []byte {
 	flags := flagIf(p.Whole, flagWhole) | flagIf(p.Requeue, flagRequeue) | flagIf(p.Latest != 0, flagLatest)
+	flags |= flagIf(p.Firing != nil, flagFiring)
 	if p.Contiguous {
 		flags |= flagContiguous
 	}
@@ -192,6 +194,9 @@ func (p *Publish) append(dst []byte) []byte {
 	if p.Latest != 0 {
 		dst = appendUint(dst, p.Latest)
 	}
+	if p.Firing != nil {
+		dst = p.Firing.append(dst)
+	}
 	dst = appendUint(dst, p.ExpectedLast)
 	dst = appendUint(dst, uint64(len(p.Messages)))
 	for i := range p.Messages {
@@ -206,7 +211,7 @@ func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
 	p.Producer.Sub = d.uint64("producer sub")
 	p.ProducerEpoch = d.uint64("producer epoch")
 	p.Low = Seq(d.uint64("low"))
-	flags := d.enum("publish flags", publishFlags)
+	flags := d.enum("publish flags", publishFlags|flagIf(p.Producer.Kind == ProducerSchedule, flagFiring))
 	p.Contiguous, p.Atomic, p.CheckLast = flags&flagContiguous != 0, flags&flagAtomic != 0, flags&flagCheckLast != 0
 	p.Whole, p.Requeue = flags&flagWhole != 0, flags&flagRequeue != 0
 	if flags&flagOnly != 0 {
@@ -218,6 +223,9 @@ func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
 		if p.Latest = d.stamp("latest"); p.Latest == 0 {
 			d.failf("latest: 0 is left out")
 		}
+	}
+	if flags&flagFiring != 0 {
+		p.Firing = d.firing()
 	}
 	p.ExpectedLast = d.address("expected last")
 	if n := d.count("messages", maxMessages, minMessage); n > 0 {

@@ -119,6 +119,12 @@ func variants() map[string]Command {
 		"retention_unschedule": &Retention{Stamp: at, Schedule: &ScheduleChange{Name: "nightly", ExpectedVersion: 5}},
 		"enqueue_firing": &Enqueue{Stamp: at, Publishes: []Publish{{Producer: Producer{Kind: ProducerSchedule, ID: 3},
 			ProducerEpoch: 5, Messages: []Message{{Seq: 1_700_000_000, Key: []byte("nightly")}}}}},
+		"enqueue_firing_wall": &Enqueue{Stamp: at, Publishes: []Publish{{
+			Producer: Producer{Kind: ProducerSchedule, ID: 3}, ProducerEpoch: 5,
+			Firing:   &Firing{After: 1_699_999_000, Wall: 1_700_003_600, Superseded: 2},
+			Messages: []Message{{Seq: 1_700_000_000, Key: []byte("nightly")}}}}},
+		"retention_crontab": &Retention{Stamp: at, Schedule: &ScheduleChange{Name: "first",
+			Spec: &ScheduleSpec{Timing: Timing{Cron: "1 1 1-7 * */7", Zone: "UTC", Crontab: true}}}},
 		"enqueue_return": &Enqueue{Stamp: at, Publishes: []Publish{{Only: "billing", Atomic: true,
 			Messages: []Message{{DedupID: []byte("d"), Body: []byte("again")}}}}},
 		"enqueue_whole": &Enqueue{Stamp: at, Publishes: []Publish{

@@ -34,6 +34,8 @@ type Publish struct {
 	// Latest is set while the hosts' clocks differ. The messages count as published then, if that is after the
 	// command's stamp, and the shard's clock does not follow. It needs LevelKeep.
 	Latest Stamp
+	// Firing may be set with ProducerSchedule. It needs LevelKeep.
+	Firing *Firing
 }
 
 // Message is what a producer gives. VisibleAt and ExpiresAt are absolute, computed by the proposer from

@@ -56,7 +56,7 @@ func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 
 // Level returns the least format level of a shard that takes the publish, or 0 if any will do.
 func (p *Publish) Level() (level uint32) {
-	if p.Whole || p.Latest != 0 {
+	if p.Whole || p.Latest != 0 || p.Firing != nil {
 		return LevelKeep
 	}
 	for i := range p.Messages {
@@ -92,6 +92,9 @@ func levelOf(c Command) (level uint32) {
 		if c.Schedule != nil || len(c.Remove) > 0 {
 			level = LevelLimits
 		}
+		if c.Schedule != nil && c.Schedule.Spec != nil && c.Schedule.Spec.Crontab {
+			level = LevelKeep
+		}
 		if c.Unmatched != nil || c.Options != nil && c.Options.Level() != 0 {
 			level = LevelKeep
 		}
@@ -101,6 +104,9 @@ func levelOf(c Command) (level uint32) {
 
 // pairNeedsKeep reports whether only a shard from LevelKeep on can have stored a pair.
 func pairNeedsKeep(key, value []byte) bool {
+	if key[0] == kindSchedule {
+		return len(value) > 0 && value[0] == scheduleFormat2
+	}
 	if key[0] == kindMessage || key[0] == kindParked {
 		h, err := readHead(value)
 		return err == nil && h.recipient.group != 0

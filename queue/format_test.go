@@ -64,6 +64,9 @@ func storedValues(t testing.TB) map[string][]byte {
 	filtered.c.Skipped, filtered.selection = 40, selection{sifted: 50, changedAt: 60, former: filteredConfig().Filter}
 	schedule := Schedule{ID: 3, Version: 5, ScheduleSpec: fullSpec(), After: 1_700_000_060, LastTime: 1_700_000_000,
 		LastAddress: 499, Fired: 12, Skipped: 1}
+	zoned := schedule
+	zoned.Crontab, zoned.Wall, zoned.WallAt = true, 1_700_003_660, 1_700_000_060
+	zoned.SkippedInRow, zoned.SkippingSince, zoned.OtherRuns = 1, 1_700_000_060, []Address{7, 500}
 	early := filtered
 	early.endedEarly = true
 	keeping := scheduling
@@ -79,6 +82,7 @@ func storedValues(t testing.TB) map[string][]byte {
 		"group3":        filtered.encode(nil),
 		"group4":        early.encode(nil),
 		"schedule":      schedule.encode(nil),
+		"schedule2":     zoned.encode(nil),
 		"meta4":         prioritized.encode(nil),
 		"priority":      bits.encode(nil),
 		"group2":        reset.encode(nil),
@@ -140,7 +144,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v unmatchedEntry
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "schedule":
+	case "schedule", "schedule2":
 		var v Schedule
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -374,7 +378,7 @@ func TestLanesAndBuckets(t *testing.T) {
 // FuzzStoredValue: no bytes make a decoder panic or allocate beyond them.
 func FuzzStoredValue(f *testing.F) {
 	kinds := []string{"meta", "message", "producer", "dedup", "group", "retry", "lease", "dead", "op", "count", "done",
-		"meta5", "group3", "schedule", "group4"}
+		"meta5", "group3", "schedule", "group4", "schedule2"}
 	values := storedValues(f)
 	for i, kind := range kinds {
 		f.Add(uint8(i), values[kind])

@@ -3,6 +3,7 @@ package queue
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/tierq/tierq/queue/code"
 )
@@ -21,7 +22,14 @@ const (
 	// ScheduleAheadSeconds is how far in the future a schedule's last time must lie for a restart to move it back.
 	ScheduleAheadSeconds = 60
 
-	scheduleFormat = 1
+	scheduleFormat  = 1
+	scheduleFormat2 = 2 // if the record has something that needs LevelKeep
+)
+
+// Flags of a schedule's definition. Part of the format; do not renumber.
+const (
+	flagSkipIfPending = 1 << iota
+	flagCrontab
 )
 
 // Missed says which of the times fire that a schedule has missed. Part of the format; do not renumber.
@@ -38,13 +46,16 @@ const (
 type Timing struct {
 	Cron, Zone   string
 	EverySeconds uint64
+	// Crontab says that Cron has the times of a crontab, and that earlier versions would give it others. It needs
+	// LevelKeep.
+	Crontab bool
 }
 
 // ScheduleSpec is what a user says of a schedule.
 type ScheduleSpec struct {
 	Timing
 	Missed Missed
-	// SkipIfPending skips a time while the schedule's last message is not finished.
+	// SkipIfPending skips a time while a message of the schedule is not finished.
 	SkipIfPending bool
 	Paused        bool
 
@@ -67,6 +78,35 @@ type Schedule struct {
 	LastAddress Address
 	// Fired counts the stored times, and Skipped those that SkipIfPending has left out.
 	Fired, Skipped uint64
+
+	// The fields below are kept from LevelKeep on.
+
+	// Wall is the wall time of the last time that was stored or skipped, and WallAt is that time; 0 for none.
+	Wall, WallAt uint64
+	// SkippedInRow counts the times that have met a pending run since the last stored time or restart, and
+	// SkippingSince is the first of them.
+	SkippedInRow, SkippingSince uint64
+	// OtherRuns are the messages beside LastAddress that may be pending, in rising order (schedule_runs.go).
+	OtherRuns []Address
+}
+
+// Firing says how a leader has worked out the times of a publish.
+type Firing struct {
+	// After is that of the record which the leader has read.
+	After uint64
+	// Wall is what the zone's clocks show at the first time, in seconds; 0 without a zone. All times of the publish
+	// have the same offset.
+	Wall uint64
+	// Superseded counts earlier due times that SkipIfPending leaves out.
+	Superseded uint32
+}
+
+func (f *Firing) append(dst []byte) []byte {
+	return appendUint(appendUint(appendUint(dst, f.After), f.Wall), f.Superseded)
+}
+
+func (d *decoder) firing() *Firing {
+	return &Firing{After: d.uint64("after"), Wall: d.uint64("wall"), Superseded: d.uint32("superseded")}
 }
 
 // ScheduleChange puts or deletes a schedule. It rides in a Retention.
@@ -119,25 +159,20 @@ func (c *ScheduleChange) validate() *code.Error {
 
 func (s *ScheduleSpec) append(dst []byte) []byte {
 	dst = appendUint(appendBytes(appendBytes(dst, s.Cron), s.Zone), s.EverySeconds)
-	dst = appendBool(appendBool(append(dst, byte(s.Missed)), s.SkipIfPending), s.Paused)
+	flags := flagIf(s.SkipIfPending, flagSkipIfPending) | flagIf(s.Crontab, flagCrontab)
+	dst = appendBool(append(dst, byte(s.Missed), flags), s.Paused)
 	dst = appendUint(append(dst, s.Priority), s.TTLMs)
 	return appendBytes(appendHeaders(dst, s.Headers), s.Body)
 }
 
-func (d *decoder) scheduleSpec() ScheduleSpec {
-	return ScheduleSpec{
-		Timing: Timing{
-			Cron: d.string("cron", MaxScheduleText), Zone: d.string("zone", MaxScheduleText),
-			EverySeconds: d.uint64("every"),
-		},
-		Missed:        Missed(d.enum("missed", uint8(MissedNone))),
-		SkipIfPending: d.bool("skip if pending"),
-		Paused:        d.bool("paused"),
-		Priority:      d.enum("priority", MaxPriority),
-		TTLMs:         d.uint64("ttl"),
-		Headers:       d.headers(),
-		Body:          d.bytes("body", MaxScheduleBytes),
-	}
+func (d *decoder) scheduleSpec() (s ScheduleSpec) {
+	s.Cron, s.Zone = d.string("cron", MaxScheduleText), d.string("zone", MaxScheduleText)
+	s.EverySeconds, s.Missed = d.uint64("every"), Missed(d.enum("missed", uint8(MissedNone)))
+	flags := d.enum("schedule flags", flagSkipIfPending|flagCrontab)
+	s.SkipIfPending, s.Crontab = flags&flagSkipIfPending != 0, flags&flagCrontab != 0
+	s.Paused, s.Priority, s.TTLMs = d.bool("paused"), d.enum("priority", MaxPriority), d.uint64("ttl")
+	s.Headers, s.Body = d.headers(), d.bytes("body", MaxScheduleBytes)
+	return s
 }
 
 func (c *ScheduleChange) append(dst []byte) []byte {
@@ -163,8 +198,20 @@ func appendScheduleKey(dst []byte, name string) []byte {
 	return append(append(dst, kindSchedule), name...)
 }
 
+func (s *Schedule) format() byte {
+	if s.Crontab || s.Wall|s.WallAt|s.SkippedInRow|s.SkippingSince != 0 || len(s.OtherRuns) > 0 {
+		return scheduleFormat2
+	}
+	return scheduleFormat
+}
+
 func (s *Schedule) encode(dst []byte) []byte {
-	dst = append(dst, scheduleFormat)
+	if dst = append(dst, s.format()); s.format() == scheduleFormat2 {
+		for _, n := range [...]uint64{s.Wall, s.WallAt, s.SkippedInRow, s.SkippingSince} {
+			dst = appendUint(dst, n)
+		}
+		dst = appendAddresses(dst, s.OtherRuns)
+	}
 	for _, n := range [...]uint64{s.ID, s.Version, s.After, s.LastTime, uint64(s.LastAddress), s.Fired, s.Skipped} {
 		dst = appendUint(dst, n)
 	}
@@ -174,10 +221,18 @@ func (s *Schedule) encode(dst []byte) []byte {
 // decode keeps the name, which is in the key. The result aliases nothing.
 func (s *Schedule) decode(b []byte) error {
 	d := decoder{b: bytes.Clone(b)}
-	d.enumFrom("schedule format", scheduleFormat, scheduleFormat)
+	*s = Schedule{Name: s.Name}
+	format := d.enumFrom("schedule format", scheduleFormat, scheduleFormat2)
+	if format == scheduleFormat2 {
+		s.Wall, s.WallAt = d.uint64("wall"), d.uint64("wall at")
+		s.SkippedInRow, s.SkippingSince = d.uint64("skipped in row"), d.uint64("skipping since")
+		s.OtherRuns = d.addresses("other runs")
+	}
 	s.ID, s.Version, s.After, s.LastTime = d.uint64("id"), d.uint64("version"), d.uint64("after"), d.uint64("last time")
 	s.LastAddress, s.Fired, s.Skipped = d.address("last address"), d.uint64("fired"), d.uint64("skipped")
-	s.ScheduleSpec = d.scheduleSpec()
+	if s.ScheduleSpec = d.scheduleSpec(); format != s.format() {
+		d.failf("format %d does not fit the fields", format)
+	}
 	if err := errors.Join(d.finish(), s.Validate()); err != nil {
 		return corruptf("schedule: %v", err)
 	}
@@ -222,6 +277,7 @@ func (c *checker) schedules() {
 		check(s.decode(value))
 		invariant(13, s.Version <= c.meta.scheduleVersion && s.LastAddress <= c.meta.Last,
 			"schedule %q has version %d and last address %s", key[1:], s.Version, s.LastAddress)
+		invariant(13, slices.Max(s.runs()) <= c.meta.Last, "schedule %q has the runs %v", key[1:], s.OtherRuns)
 		n, size = n+1, size+uint64(s.Bytes())
 	})
 	sameCounts(13, tally{"schedules", c.meta.Schedules, n}, tally{"bytes of schedules", c.meta.scheduleBytes, size})

@@ -178,3 +178,30 @@ func TestSchedulesAreBoundedChargedAndImported(t *testing.T) {
 		list[1])
 	to.RequireSame()
 }
+
+func TestAFiringStoresItsWallTime(t *testing.T) {
+	m := shardAt(t, queue.LevelLimits, queue.QueueOptions{})
+	s := putSchedule(t, m, t0, everySecond(), false)
+	first, stale := firing(s, 1, 2), firing(s, 16)
+	first.Firing = &queue.Firing{After: s.After, Wall: 1001}
+	stale.Firing = first.Firing
+	crontab := queue.ScheduleSpec{Timing: queue.Timing{Cron: "0 0 */2 * 1", Crontab: true}}
+	require.Equal(t, code.InvalidArgument, m.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{first}}).Code)
+	require.Equal(t, code.InvalidArgument,
+		m.Do(&queue.Retention{Stamp: t0, Schedule: &queue.ScheduleChange{Name: "c", Spec: &crontab}}).Code)
+
+	m.Do(&queue.Retention{Stamp: t0, FormatLevel: queue.LevelKeep, Binding: true})
+	require.Equal(t, []string{"@1", "@2", "MUTATION_FENCED"}, fire(m, t0, first, stale))
+	s = putSchedule(t, m, t0+5000, everySecond(), true)
+	require.Equal(t, []uint64{1002, second0 + 2}, []uint64{s.Wall, s.WallAt}, "a resume keeps the wall time")
+	s = putSchedule(t, m, t0+5000, crontab, true)
+	require.Zero(t, s.Wall)
+
+	to, chunks := shardAt(t, queue.LevelKeep, queue.QueueOptions{}), imports(t, m, 1, 10_000)
+	for _, c := range chunks {
+		require.Equal(t, code.OK, to.Do(c).Code)
+	}
+	require.EqualValues(t, queue.LevelKeep, (&queue.Import{Pairs: chunks[0].Import.Pairs}).Level())
+	require.Equal(t, s, scheduleOf(t, to))
+	m.RequireSame()
+}

@@ -208,6 +208,9 @@ func (p *Publish) validate() *code.Error {
 }
 
 func (p *Publish) validateProducer() *code.Error {
+	if p.Firing != nil && p.Producer.Kind != ProducerSchedule {
+		return invalid("Firing needs the Producer of a schedule")
+	}
 	switch p.Producer.Kind {
 	case ProducerNone:
 		if p.Producer.ID != 0 || p.Producer.Sub != 0 || p.ProducerEpoch != 0 || p.Low != 0 || p.Contiguous {
