@@ -119,7 +119,7 @@ func withScheduleFlags(a *app, c *cobra.Command, write scheduleWriter) *cobra.Co
 	fs.StringVar(&f.spec.Zone, "zone", "UTC", "time zone of --cron, such as Europe/Berlin")
 	fs.StringVar(&f.missed, "missed", "latest", "which missed runs to publish after an outage: latest, all or none")
 	fs.BoolVar(&f.spec.SkipIfPending, "skip-if-pending", false,
-		"skip a run if the previous run's message is not finished yet")
+		"skip a run if an earlier run's message is not finished yet")
 	fs.StringVar(&f.spec.BodyText, "body", "", "message body; at most 8 KiB, including the headers")
 	fs.StringArrayVar(&f.headers, "header", nil, "message header as name=value; may be repeated")
 	fs.Uint32Var(&f.spec.Priority, "priority", 0,
@@ -163,10 +163,11 @@ func scheduleList(a *app) *cobra.Command {
 		Short: "list a queue's schedules with their next runs",
 		Long: "List a queue's schedules with their last and next runs, each in its own time zone.\n" +
 			"STATE is one of:\n\n" +
-			"    active   the schedule runs normally\n" +
-			"    paused   the schedule is paused\n" +
-			"    refused  the queue has refused a run's message, and the leader retries every second\n" +
-			"    ahead    a wrong clock has triggered a future run, so nothing runs until that time\n\n" +
+			"    active    the schedule runs normally\n" +
+			"    paused    the schedule is paused\n" +
+			"    refused   the queue has refused a run's message, and the leader retries every second\n" +
+			"    skipping  --skip-if-pending has skipped three or more runs in a row, and still waits\n" +
+			"    ahead     a wrong clock has triggered a future run, so nothing runs until that time\n\n" +
 			"REFUSAL is the last refusal that the current leader has seen. --json adds each schedule's message\n" +
 			"and options.",
 		Args: queueArgs,
@@ -198,6 +199,10 @@ func scheduleDescribe(a *app) *cobra.Command {
 				var headers []string
 				for _, h := range spec.Headers {
 					headers = append(headers, h.Name+"="+string(h.Value))
+				}
+				if s.Skipping != nil {
+					t.columns = append(t.columns, "PENDING_ADDRESS", "PENDING_GROUPS")
+					t.rows[0] = append(t.rows[0], s.Skipping.Address, strings.Join(s.Skipping.Groups, ","))
 				}
 				t.columns = append(t.columns, "MISSED", "SKIP_IF_PENDING", "PRIORITY", "TTL_MS", "HEADERS", "BODY")
 				t.rows[0] = append(t.rows[0], definitions.MissedWord(spec.Missed), spec.SkipIfPending, spec.Priority,
@@ -240,6 +245,10 @@ func scheduleTable(list []*tierqv1.Schedule) *table {
 		} {
 			t.also(f.name, f.value)
 		}
+		if s.Skipping != nil {
+			t.also("pending_address", s.Skipping.Address)
+			t.also("pending_groups", strings.Join(s.Skipping.Groups, ","))
+		}
 		alsoHeaders(t, spec.Headers)
 	}
 	return t
@@ -253,6 +262,8 @@ func scheduleState(s *tierqv1.Schedule) string {
 		return "ahead"
 	case s.Refusal.GetSinceUnixMs() != 0:
 		return "refused"
+	case s.Skipping != nil:
+		return "skipping"
 	}
 	return "active"
 }

@@ -113,3 +113,19 @@ func testSchedulesOnTheCommandLine(t *testing.T) {
 	require.Contains(t, typed("schedule delete q s", ""), "deleted")
 	require.Contains(t, typed("schedule run q s", ""), "UNKNOWN_SCHEDULE")
 }
+
+func TestASkippingScheduleIsReported(t *testing.T) { fleettest.Run(t, testASkippingScheduleIsReported) }
+
+func testASkippingScheduleIsReported(t *testing.T) {
+	typed, await := onATerminal(t, nodetest.New(t))
+	typed("queue create q --partitions 2", "")
+	typed("group create q main", "")
+	typed("group create q side", "")
+	typed("schedule put q s --every 1s --skip-if-pending", "")
+	await(` skipping `, "schedule list q")
+	require.NotContains(t, typed("doctor q", ""), "in a row", "a job may take a while")
+	typed("group pause q side", "")
+	require.Contains(t, typed("doctor q --json", ""), "the paused group side has not finished message 1")
+	require.Contains(t, typed("schedule describe q s", ""), "side,main")
+	require.Contains(t, typed("schedule list q --json", ""), `"pending_address":1,"pending_groups":"side,main"`)
+}

@@ -82,6 +82,7 @@ func typeCommands(f *tokenFleet) {
 		typed{line: "send a b -ttl=1s", exit: exitUsage, errs: `did you mean --ttl\?`},
 		typed{line: "group create a g --attempts 3", exit: exitUsage,
 			errs: `did you mean --max-attempts or --unlimited-attempts\?`},
+		typed{line: "version --json", out: `"tzdata":"\w+","tzdata_source":"`},
 		typed{line: "version", out: `^tierq version \S+\n$`},
 		typed{line: "queues create habit"},
 		typed{line: "queue ls", out: `\nhabit `},

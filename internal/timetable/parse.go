@@ -17,13 +17,20 @@ const (
 	// maxEveryMs is ten years.
 	maxEveryMs = 10 * 365 * 24 * 3600 * 1000
 	allHours   = 1<<24 - 1
-	// dayOfMonth is the position of that field.
-	dayOfMonth = 2
 )
 
-// A 29 February may be eight years away.
+// The positions of the fields.
+const (
+	minute = iota
+	hour
+	dayOfMonth
+	month
+	dayOfWeek
+)
+
+// A 29 February that is a Sunday may be forty years away.
 var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
-	cron.DowOrDom | cron.DomL).WithMaxSearchYears(9)
+	cron.DowOrDom | cron.DomL).WithMaxSearchYears(41)
 
 var (
 	descriptors = []string{"@hourly", "@daily", "@midnight", "@weekly", "@monthly", "@yearly", "@annually"}
@@ -36,12 +43,21 @@ var (
 	field    = regexp.MustCompile(`^` + item + `(,` + item + `)*$`)
 	longName = regexp.MustCompile(`\b((sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|` +
 		`july|august|september|october|november|december)\b`)
-	zoneName = regexp.MustCompile(`^[A-Z][\w+-]*(/[\w+-]+)*$`)
 )
 
 // New makes the timetable of either a cron expression or an interval. An empty zone is UTC. An error begins with the
-// name of the field, cron, every or zone, and gives the position and an example.
-func New(expression string, everyMs uint64, zone string) (t *Timetable, err error) {
+// name of the field, cron, every or zone, and gives the position and an example. The expression means what it means
+// in a crontab.
+func New(expression string, everyMs uint64, zone string) (*Timetable, error) {
+	return build(expression, everyMs, zone, true)
+}
+
+// NewLegacy is New by the rules of the releases before format level 8. crontab.go lists the differences.
+func NewLegacy(expression string, everyMs uint64, zone string) (*Timetable, error) {
+	return build(expression, everyMs, zone, false)
+}
+
+func build(expression string, everyMs uint64, zone string, crontab bool) (t *Timetable, err error) {
 	t = &Timetable{every: int64(everyMs / 1000)}
 	switch {
 	case (expression == "") == (everyMs == 0):
@@ -52,22 +68,15 @@ func New(expression string, everyMs uint64, zone string) (t *Timetable, err erro
 	if t.zone, err = LoadZone(zone); err != nil || everyMs != 0 {
 		return t, err
 	}
-	spec, err := parse(expression)
+	spec, err := parse(expression, crontab)
 	if err != nil {
 		return nil, fmt.Errorf("cron: %.80q: %w", expression, err)
 	}
-	t.wall, t.everyHour = spec, spec.Hour&allHours == allHours
-	return t, nil
-}
-
-// LoadZone finds a zone of the time zone database. It refuses a host's local zone, which another host may not share.
-func LoadZone(name string) (*time.Location, error) {
-	zone, err := time.LoadLocation(name)
-	if err != nil || name == "Local" || name != "" && !zoneName.MatchString(name) {
-		return nil, fmt.Errorf("zone: %.64q is not in the time zone database: use a name such as Europe/Berlin or UTC",
-			name)
+	t.wall, t.realTime = spec, spec.Hour&allHours == allHours
+	if words := strings.Fields(expression); crontab && len(words) == len(fields) {
+		t.realTime = isWildcard(words[minute]) || isWildcard(words[hour])
 	}
-	return zone, nil
+	return t, nil
 }
 
 // HasLastDay reports whether an expression uses L, the last day of a month.
@@ -76,9 +85,10 @@ func HasLastDay(expression string) bool {
 	return len(words) == len(fields) && strings.Contains(words[dayOfMonth], "l")
 }
 
-func parse(expression string) (*cron.SpecSchedule, error) {
+func parse(expression string, crontab bool) (*cron.SpecSchedule, error) {
 	places := word.FindAllStringIndex(expression, -1)
 	words := word.FindAllString(strings.ToLower(expression), -1)
+	bothDays := len(words) != len(fields) || isWildcard(words[dayOfMonth]) || isWildcard(words[dayOfWeek])
 	switch {
 	case len(words) == 1 && slices.Contains(descriptors, words[0]):
 	case len(words) > 0 && words[0] == "@every":
@@ -93,6 +103,9 @@ func parse(expression string) (*cron.SpecSchedule, error) {
 	default:
 		for i := range words {
 			words[i] = longName.ReplaceAllStringFunc(words[i], func(name string) string { return name[:3] })
+			if crontab {
+				words[i] = expandSteps(i, words[i])
+			}
 			alone := slices.Repeat([]string{"*"}, len(fields))
 			alone[i] = words[i]
 			if _, err := parser.Parse(strings.Join(alone, " ")); err != nil || !field.MatchString(words[i]) {
@@ -107,6 +120,9 @@ func parse(expression string) (*cron.SpecSchedule, error) {
 		return nil, err
 	}
 	spec := parsed.(*cron.SpecSchedule)
+	if crontab {
+		spec.Dom, spec.Dow, spec.DowOrDom = spec.Dom&^starBit, spec.Dow&^starBit, !bothDays
+	}
 	if spec.Location = time.UTC; spec.Next(time.Unix(0, 0)).IsZero() {
 		return nil, errors.New("it never fires, because the month has no such day: write another day, " + example)
 	}

@@ -167,3 +167,24 @@ func FuzzNew(f *testing.F) {
 		}
 	})
 }
+
+// Two zones stand for one zone in two databases.
+func TestAWallTimeFiresOnceWithAnotherDatabase(t *testing.T) {
+	for _, c := range []struct{ cron, fired, zone, want string }{
+		{"0 9,10 * * *", "2027-01-15 09:00 -0700", "Etc/GMT+7", "15.10:00:00 16.09:00:00 16.10:00:00"},
+		{"0 9,10 * * *", "2027-01-15 09:00 -0700", "Etc/GMT+8", "15.10:00:00 16.09:00:00 16.10:00:00"},
+		{"0 9,10 * * *", "2027-01-15 09:00 -0700", "Etc/GMT+6", "15.10:00:01 16.09:00:00 16.10:00:00"},
+		{"0 9 * * *", "2027-01-15 09:00 -0700", "Etc/GMT+6", "16.09:00:00 17.09:00:00 18.09:00:00"},
+		{"* * * * *", "2027-01-15 09:00 -0700", "Etc/GMT+8", "15.08:01:00 15.08:02:00 15.08:03:00"},
+		{"@hourly", "2027-01-15 09:00 +0600", "Asia/Kolkata", "15.10:00:00 15.11:00:00 15.12:00:00"},
+		// Only one of the databases changes the clocks in that night.
+		{"30 2,3 * * *", "2027-03-28 02:30 +0200", "Europe/Berlin", "28.03:30:00 29.02:30:00 29.03:30:00"},
+		{"30 2 * * *", "2027-03-28 02:30 +0100", "Europe/Berlin", "29.02:30:00 30.02:30:00 31.02:30:00"},
+		{"0 3 * * *", "2027-10-31 03:00 +0200", "Europe/Berlin", "1.03:00:00 2.03:00:00 3.03:00:00"},
+	} {
+		table, err := timetable.New(c.cron, 0, c.zone)
+		require.NoError(t, err)
+		fired, wall := at(t, c.fired), at(t, c.fired[:len(c.fired)-5]+"+0000")
+		require.Equal(t, c.want, three(table.Since(fired, wall), fired, "2.15:04:05"), "%+v", c)
+	}
+}

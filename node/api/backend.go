@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -135,6 +136,8 @@ type PartitionInfo struct {
 	UnmatchedKept   uint64
 	ScheduleFault   string
 	ClockAheadMs    uint64
+
+	ScheduleWarnings []*tierqv1.ScheduleWarning
 }
 
 // ReplicaInfo is one member of a shard.
@@ -231,6 +234,8 @@ type Delivery struct {
 	FirstDelivered queue.Stamp
 	Reason         string
 	Round          uint32
+	// MaxInFlightPerKey is the limit of the group.
+	MaxInFlightPerKey uint32
 }
 
 // SettleKind is what a settle does with its leases.

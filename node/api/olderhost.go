@@ -50,7 +50,7 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 		}
 		return level, PublishFieldsOf(level)
 	case *tierqv1.PutScheduleRequest:
-		return LevelOfSchedule(m.GetSpec().GetCron())
+		return LevelOfSchedule(timingOf(m.GetSpec()))
 	case *tierqv1.ExtendRequest:
 		if m.GetLeaseMs() == 0 && !m.GetEndNow() { // An older host would end the lease.
 			return queue.LevelKeep, "lease_ms: extends without a length"

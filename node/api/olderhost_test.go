@@ -52,3 +52,10 @@ func TestAnExtendWithoutALengthIsNotForwardedToAnOlderHost(t *testing.T) {
 	require.NoError(t, levels.mayAsk(queue.LevelKeep, &tierqv1.ExtendRequest{}))
 	require.NoError(t, levels.mayAsk(queue.LevelLimits, &tierqv1.ExtendRequest{EndNow: true}))
 }
+
+func TestAnExpressionIsNotForwardedToAHostThatReadsItDifferently(t *testing.T) {
+	levels := LevelFunc(func(level uint64) (uint32, bool) { return uint32(level), true })
+	put := &tierqv1.PutScheduleRequest{Spec: &tierqv1.ScheduleSpec{Cron: "0 0 */2 * mon"}}
+	require.ErrorContains(t, levels.mayAsk(queue.LevelLimits, put), "reads differently need format level 8")
+	require.NoError(t, levels.mayAsk(queue.LevelKeep, put))
+}

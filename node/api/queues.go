@@ -342,7 +342,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale, Cold: p.Cold,
 			Unmatched: p.Unmatched, UnmatchedLately: p.UnmatchedLately, ScheduleFault: p.ScheduleFault,
 			UnmatchedKept: p.UnmatchedKept,
-			ClockAheadMs:  p.ClockAheadMs,
+			ClockAheadMs:  p.ClockAheadMs, ScheduleWarnings: p.ScheduleWarnings,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

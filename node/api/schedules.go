@@ -187,3 +187,17 @@ func ScheduleAhead(tenant, queueName, name string) string {
 	return "a wrong clock has moved schedule " + name + " into the future, and nothing fires until then: run " +
 		advice.In(tenant, "tierq schedule resume %s %s", queueName, name)
 }
+
+// ScheduleSkipping says what a schedule with the field Skipping waits for. paused is about the first of those groups.
+func ScheduleSkipping(tenant string, s *tierqv1.Schedule, paused bool) string {
+	text := fmt.Sprintf("schedule %s has skipped %d runs in a row, because ", s.Name, s.Skipping.Runs)
+	if len(s.Skipping.Groups) == 0 {
+		return text + "the queue has no group: start a consumer"
+	}
+	if paused {
+		text += "the paused "
+	}
+	group, address := s.Skipping.Groups[0], s.Skipping.Address
+	return fmt.Sprintf("%sgroup %s has not finished message %d: see %s", text, group, address,
+		advice.In(tenant, "tierq group explain %s %s %d --partition %d", s.Queue, group, address, s.Partition))
+}

@@ -13,11 +13,13 @@ func ScheduleSpecOf(m *tierqv1.ScheduleSpec) (queue.ScheduleSpec, error) {
 		return queue.ScheduleSpec{}, code.New(code.InvalidArgument, format, args...)
 	}
 	m = m.Canonical()
-	if _, err := timetable.New(m.Cron, m.EveryMs, m.Zone); err != nil {
+	timing := timingOf(m)
+	// If only the legacy rules accept the expression, the partition decides: it may have stored that schedule.
+	if _, err := timetable.New(m.Cron, m.EveryMs, m.Zone); err != nil && (!timing.Crontab || m.EveryMs != 0) {
 		return refuse("%v", err)
 	}
 	s := queue.ScheduleSpec{
-		Timing: queue.Timing{Cron: m.Cron, Zone: m.Zone, EverySeconds: m.EveryMs / 1000},
+		Timing: timing,
 		Missed: queue.Missed(clampEnum(int32(m.Missed))), SkipIfPending: m.SkipIfPending, Paused: m.Paused,
 		Priority: uint8(m.Priority), TTLMs: m.TtlMs, Body: m.Body,
 	}
@@ -47,11 +49,20 @@ func ScheduleSpecOf(m *tierqv1.ScheduleSpec) (queue.ScheduleSpec, error) {
 	return s, nil
 }
 
+// timingOf returns the timing that a new schedule gets.
+func timingOf(m *tierqv1.ScheduleSpec) queue.Timing {
+	return queue.Timing{Cron: m.GetCron(), Zone: m.GetZone(), EverySeconds: m.GetEveryMs() / 1000,
+		Crontab: timetable.LegacyDiffers(m.GetCron(), m.GetZone())}
+}
+
 // LevelOfSchedule returns the format level that a partition needs for a cron expression, and names the cause in the
 // plural. Apply reads no expression, but any host of the partition may lead and must then work out the times.
-func LevelOfSchedule(cron string) (level uint32, what string) {
-	if timetable.HasLastDay(cron) {
+func LevelOfSchedule(t queue.Timing) (level uint32, what string) {
+	if timetable.HasLastDay(t.Cron) {
 		return queue.LevelKeep, "cron: expressions with L"
+	}
+	if t.Crontab {
+		return queue.LevelKeep, "cron: expressions that an older version reads differently"
 	}
 	return queue.LevelLimits, "schedules"
 }

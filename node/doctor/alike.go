@@ -28,6 +28,9 @@ func AppendTraits(b []byte, q *tierqv1.Queue, groups []*tierqv1.Group) []byte {
 	for _, p := range q.Partitions {
 		b = append(b, byte(len(p.Replicas)),
 			bits(p.Full != "", p.UnmatchedLately, p.UnmatchedKept > 0, p.ClockAheadMs != 0))
+		for _, w := range p.ScheduleWarnings {
+			b = append(b, w.Kind...)
+		}
 		for _, r := range p.Replicas {
 			b = append(binary.AppendUvarint(b, r.Host), r.Role...)
 		}

@@ -85,6 +85,9 @@ const (
 	groupUnread
 	partitionFull
 	scheduleStuck
+	scheduleSkipping
+	scheduleLegacy
+	zonesOld
 	messagesUnmatched
 	deadLetterLoop
 	lettersParked
@@ -641,6 +644,30 @@ var problems = [problemCount]description{
 		many: "schedules of {n} partitions do not fire",
 		remedy: "The finding says why, and `tierq schedule list QUEUE` shows all schedules. Once the cause is gone, " +
 			"the schedule's policy decides which missed runs fire.",
+	},
+	scheduleSkipping: {
+		check: "schedules", result: Warn,
+		one:  "a schedule of {it} keeps skipping its runs",
+		many: "schedules of {n} partitions keep skipping their runs",
+		remedy: "No group gets a new run until the group that the finding names has finished an earlier one. Resume " +
+			"that group, start its consumers, or remove the message, until `tierq schedule list QUEUE` calls the " +
+			"schedule active; see RB-15 of the runbook.",
+	},
+	scheduleLegacy: {
+		check: "schedules", result: Warn,
+		one:  "a schedule of {it} runs at other times than in a crontab",
+		many: "schedules of {n} partitions run at other times than in a crontab",
+		remedy: "A new schedule with the same expression would get other times. Use the expression that the finding " +
+			"names, also in your files and code, or create the schedule again, and check the next runs in " +
+			"`tierq schedule list QUEUE`; see RB-15 of the runbook.",
+	},
+	zonesOld: {
+		check: "schedules", result: Warn,
+		one:  "a schedule of {it} uses an old time zone database",
+		many: "schedules of {n} partitions use an old time zone database",
+		remedy: "Runs are early or late if their zone has changed its rules. Upgrade TierQ, or update tzdata on each " +
+			"full host and restart the host, and check the next runs in `tierq schedule list QUEUE`; see RB-15 of " +
+			"the runbook.",
 	},
 	messagesUnmatched: {
 		check: "unmatched", result: Warn,

@@ -19,11 +19,7 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 		e.partition(s, q, p)
 		e.fill(s.because(full), q, p)
 		e.partitionClock(s, p)
-		if p.ScheduleFault != "" {
-			if f := e.find(scheduleStuck, s.because(scheduleCause(p, full))); f != nil {
-				f.Detail = p.ScheduleFault
-			}
-		}
+		e.schedules(s, p, full)
 		if q.Replicas == 1 {
 			e.onlyReplica(s)
 		} else {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/timetable"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
@@ -74,6 +75,7 @@ func testMissedTimesFollowTheirPolicy(t *testing.T) {
 	r.Advance(3 * time.Hour)
 	require.Equal(t, "1/0 3/0 0/0 1/2 0/0 ", counts())
 	require.EqualValues(t, r.Now().Truncate(time.Hour).UnixMilli(), r.schedule("latest").LastUnixMs)
+	require.Equal(t, r.schedule("latest").LastUnixMs, r.schedule("pending").LastUnixMs, "the newest time is published")
 
 	_, err = r.Client.ResumeSchedule(t.Context(), "q", "paused")
 	require.NoError(t, err)
@@ -175,4 +177,58 @@ func testTheDoctorWarnsOfUnmatchedMessages(t *testing.T) {
 	}, time.Minute, 20*time.Millisecond)
 	r.Advance(time.Hour)
 	r.awaitFinding("unmatched", "")
+}
+
+func TestAScheduleWaitsForAManualAndAReturnedRun(t *testing.T) {
+	fleettest.Run(t, testAScheduleWaitsForAManualAndAReturnedRun)
+}
+
+func testAScheduleWaitsForAManualAndAReturnedRun(t *testing.T) {
+	r, ctx := rig{New(t), t}, t.Context()
+	require.NoError(t, r.Client.EnsureQueue(ctx, "dead", client.QueueSpec{}))
+	require.NoError(t, r.Client.EnsureQueue(ctx, "q", client.QueueSpec{Partitions: 3}))
+	require.NoError(t, r.Client.EnsureGroup(ctx, "q", "g", client.GroupSpec{DeadLetterQueue: "dead"}))
+	r.toHalfPast()
+	spec := client.ScheduleSpec{Cron: "@hourly", SkipIfPending: true}
+	require.NoError(t, r.Client.EnsureSchedule(ctx, "q", "s", spec))
+	_, err := r.Client.RunSchedule(ctx, "q", "s")
+	require.NoError(t, err)
+	r.Advance(time.Hour)
+	require.EqualValues(t, 1, r.schedule("s").Skipped)
+
+	_, err = r.Client.Reject(ctx, "q", "g", "bad", r.awaitMessage().Receipt)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return r.group().Exported == 1 }, patience, 20*time.Millisecond)
+	_, err = r.Client.StartRedrive(ctx,
+		&tierqv1.StartRedriveRequest{Queue: "q", Group: "g", Letters: &tierqv1.LetterSelection{}})
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return r.group().Unfinished == 1 }, patience, 20*time.Millisecond)
+	for range 2 {
+		require.Nil(t, r.schedule("s").Skipping)
+		r.Advance(time.Hour)
+	}
+	require.Zero(t, r.schedule("s").Fired)
+	r.awaitFinding("schedules", "schedule s has skipped 3 runs in a row, because group g has not finished message 2")
+
+	_, err = r.Client.Ack(ctx, "q", "g", r.awaitMessage().Receipt)
+	require.NoError(t, err)
+	r.awaitFinding("schedules", "")
+	r.Advance(time.Hour)
+	require.EqualValues(t, 1, r.schedule("s").Fired)
+}
+
+func TestTheDoctorWarnsOfOldTimeZones(t *testing.T) {
+	fleettest.Run(t, testTheDoctorWarnsOfOldTimeZones)
+}
+
+func testTheDoctorWarnsOfOldTimeZones(t *testing.T) {
+	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{})
+	for !timetable.Zones().IsOld(r.Now()) {
+		r.Advance(365 * day)
+	}
+	spec := client.ScheduleSpec{Cron: "@daily", Zone: "Asia/Tokyo"}
+	require.NoError(t, r.Client.EnsureSchedule(t.Context(), "q", "s", spec))
+	r.awaitFinding("schedules", "version "+timetable.Zones().Version+", is more than a year old")
+	require.NoError(t, r.Client.EnsureSchedule(t.Context(), "q", "s", client.ScheduleSpec{Cron: "@daily"}))
+	r.awaitFinding("schedules", "")
 }

@@ -32,7 +32,7 @@ type ScheduleSpec struct {
 	// Zone is a name of the time zone database, such as "Europe/Berlin". It defaults to UTC.
 	Zone   string
 	Missed Missed
-	// SkipIfPending skips a time while the schedule's last message is not finished.
+	// SkipIfPending skips a time while an earlier message of the schedule is not finished.
 	SkipIfPending bool
 
 	// These are as in Message. Body and Headers have at most 8 KiB together.
@@ -153,7 +153,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, queue, name string) (*tierq
 	return res.GetSchedule(), err
 }
 
-// RunSchedule publishes a schedule's message once, now. The schedule itself does not change.
+// RunSchedule publishes a schedule's message once, now. SkipIfPending waits for that message too.
 func (c *Client) RunSchedule(ctx context.Context, queue, name string) (*tierqv1.RunScheduleResponse, error) {
 	stub := func(a *apis) method[tierqv1.RunScheduleRequest, tierqv1.RunScheduleResponse] {
 		return a.schedule().RunSchedule

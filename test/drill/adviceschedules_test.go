@@ -8,13 +8,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/node/api"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // adviseOnSchedules takes the texts of rare troubles from their sources: a wrong clock, and 1,000 schedules.
 func adviseOnSchedules(a *advising) {
 	a.do("tierq queue create $Q; tierq group create $Q workers; seq 6 | tierq send $Q --lines --header type=a")
 	a.looks(a.do(asTenant("tierq group create $Q more --filter 'type=a|b' --dry-run")), "tryFilter: browse")
+	warns := func(kind string) func(*examined) {
+		return func(r *examined) { r.p.ScheduleWarnings = []*tierqv1.ScheduleWarning{{Kind: kind}} }
+	}
 	a.looksAtStaged(
+		stagedLook{"scheduleSkipping: schedule list", warns(tierqv1.ScheduleWarningSkipping)},
+		stagedLook{"scheduleLegacy: schedule list", warns(tierqv1.ScheduleWarningLegacyCron)},
+		stagedLook{"zonesOld: schedule list", warns(tierqv1.ScheduleWarningOldZones)},
 		stagedLook{"messagesUnmatched: group list, queues.go unmatched: group list",
 			func(r *examined) { r.p.UnmatchedLately = true }},
 		stagedLook{"scheduleStuck: schedule list", func(r *examined) { r.p.ScheduleFault = "refused" }},
@@ -22,6 +29,9 @@ func adviseOnSchedules(a *advising) {
 	a.do("tierq schedule put $Q leap --cron '0 0 29 2 *' --paused")
 	a.looks(a.fails(asTenant("tierq schedule run $Q nosuch")), "UnknownSchedule: schedule list")
 	a.looks(api.TooManySchedules(a.tenant, "orders").Error(), "TooManySchedules: schedule list")
+	skipping := &tierqv1.ScheduleSkipping{Runs: 3, Address: 1, Groups: []string{"workers"}}
+	a.looks(api.ScheduleSkipping(a.tenant, &tierqv1.Schedule{Queue: "orders", Name: "leap", Skipping: skipping}, true),
+		"ScheduleSkipping: group explain")
 	a.mends(api.ScheduleAhead(a.tenant, "orders", "leap"), "ScheduleAhead: schedule resume", "$Q schedule leap")
 	a.mends(a.do("echo 'queues: [{name: orders, schedules: []}]' | tierq apply -f - --tenant $T"),
 		"planSchedules: schedule delete", "$Q schedule leap")

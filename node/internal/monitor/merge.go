@@ -184,7 +184,7 @@ func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time
 	f.stored, f.at, f.Full = replica.Stored, at, replica.Stored.Full
 	f.UnmatchedKept = f.stored.UnmatchedKept
 	f.Unmatched, f.UnmatchedLately, f.ScheduleFault = f.stored.Unmatched, replica.UnmatchedLately, replica.ScheduleFault
-	f.ClockAheadMs = replica.ClockAheadMs
+	f.ClockAheadMs, f.ScheduleWarnings = replica.ClockAheadMs, replica.ScheduleWarnings
 	if len(f.stored.Groups) == 0 {
 		f.oldest = replica.Live[0].OldestAgeMs
 	}

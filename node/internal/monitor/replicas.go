@@ -136,7 +136,7 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 		r.Lead = &surveyv1.Lead{Term: term, QuorumState: state, DataCopies: uint32(copies)}
 	}
 	r.UnmatchedLately, r.ScheduleFault = c.part.UnmatchedLately(), c.part.ScheduleFault()
-	r.ClockAheadMs = c.part.ClockAheadMs()
+	r.ClockAheadMs, r.ScheduleWarnings = c.part.ClockAheadMs(), c.part.ScheduleWarnings()
 	presences := c.part.Presences()
 	for i, g := range c.stored.Groups {
 		live, p := r.Live[i], presences[queue.GroupID(g.Id)]

@@ -48,7 +48,7 @@ type shelvedPart struct {
 
 func newShelvedPart(r *surveyv1.Replica, at time.Time) shelvedPart {
 	p := shelvedPart{at: at, applied: r.Stored.Applied}
-	p.doubtful = r.Standing != nil || r.UnmatchedLately || r.ClockAheadMs != 0
+	p.doubtful = r.Standing != nil || r.UnmatchedLately || r.ClockAheadMs != 0 || len(r.ScheduleWarnings) > 0
 	for i, live := range r.Live {
 		unfinished := r.Stored.Messages
 		if len(r.Stored.Groups) > 0 {

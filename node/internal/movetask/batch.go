@@ -46,7 +46,7 @@ func (r *run) split(ctx context.Context, letters []*tierqv1.Message) (batches []
 		// The zero byte keeps the id apart from those that SQS allows.
 		m.DedupID = fmt.Appendf(nil, "\x00move/%d/%d",
 			r.source.queue.Shards[letter.GetPartition()], letter.GetAddress())
-		p, _ := (&tierqv1.OutMessage{Key: m.Key, DedupId: m.DedupID}).PartitionOf(uint32(len(to.Shards)))
+		p := partitionOfMoved(&m, to)
 		i := slices.IndexFunc(batches, func(b *batch) bool { return b.to.ID == to.ID && b.partition == p })
 		if i < 0 {
 			i, batches = len(batches), append(batches, &batch{to: to, partition: p})
@@ -170,4 +170,14 @@ func (r *run) publish(ctx context.Context, b *batch) error {
 		}
 	}
 	return err
+}
+
+// partitionOfMoved chooses a partition as a publish does. The run of a schedule goes to that schedule's partition,
+// where skip_if_pending sees it.
+func partitionOfMoved(m *queue.Message, to catalog.Queue) uint32 {
+	if slices.ContainsFunc(m.Headers, func(h queue.Header) bool { return h.Name == tierqv1.ScheduleHeader }) {
+		return api.PartitionOfSchedule(string(m.Key), to.Options.Ordering, len(to.Shards))
+	}
+	p, _ := (&tierqv1.OutMessage{Key: m.Key, DedupId: m.DedupID}).PartitionOf(uint32(len(to.Shards)))
+	return p
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/internal/timetable"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -86,10 +87,13 @@ func (p *Partition) fireOne(ctx context.Context, t *timer, now queue.Stamp) {
 		t.due = now + refireMs // The timers are loaded anew before.
 		return
 	}
-	times, most := dueTimes(t.table, &s, now), timesAtOnce
+	t.table = t.table.Since(int64(s.WallAt), int64(s.Wall))
+	times, superseded := dueTimes(t.table, &s, now)
+	most := timesAtOnce
 	if t.refused() {
 		most = 1
-	} else if first := t.table.Next(int64(s.After)); first <= int64(now/1000) && !slices.Contains(times, first) {
+	} else if first := t.table.Next(int64(s.After)); first <= int64(now/1000) &&
+		!slices.Contains(times, first) && !slices.Contains(superseded, first) {
 		p.log.Warn("a schedule has missed runs, and its policy skips them", event.Is("schedule-missed"),
 			zap.String("schedule", s.Name), zap.Time("first", time.Unix(first, 0).UTC()))
 	}
@@ -97,26 +101,44 @@ func (p *Partition) fireOne(ctx context.Context, t *timer, now queue.Stamp) {
 		t.goOn(max(s.After, uint64(now/1000)))
 		return
 	}
-	times = times[:min(len(times), most)]
-	if err := p.publishTimes(ctx, &s, times); err != nil {
+	times = withOneOffset(t.table, times[:min(len(times), most)])
+	r := firingOf(&s, times)
+	if p.reader.Meta().FormatLevel >= queue.LevelKeep {
+		r.Publish.Firing = &queue.Firing{
+			After: s.After, Wall: uint64(t.table.Wall(times[0])), Superseded: uint32(len(superseded)),
+		}
+	}
+	switch err := p.publishTimes(ctx, r); {
+	case code.Is(err, code.MutationFenced): // The next round reads the changed record.
+		t.due = now + refireMs
+	case err != nil:
 		p.metrics.firings.WithLabelValues(firingRefused).Inc()
 		t.refuse(err, now)
 		t.due = now + refireMs
-		return
+	default:
+		p.metrics.firings.WithLabelValues(firingSkipped).Add(float64(len(superseded)))
+		t.after = uint64(times[len(times)-1])
+		t.goOn(t.after)
 	}
-	t.after = uint64(times[len(times)-1])
-	t.goOn(t.after)
 }
 
-// publishTimes returns nil if the schedule's record has passed the times, or the schedule has changed.
-func (p *Partition) publishTimes(ctx context.Context, s *queue.Schedule, times []int64) error {
-	if err := p.quotas.AdmitFiring(ctx, p.shard, len(times)); err != nil {
+// withOneOffset returns the times before the zone's next clock change.
+func withOneOffset(table *timetable.Timetable, times []int64) []int64 {
+	first := table.Wall(times[0])
+	for i, at := range times {
+		if first != 0 && table.Wall(at)-at != first-times[0] {
+			return times[:i]
+		}
+	}
+	return times
+}
+
+// publishTimes returns nil if the schedule's record has passed the times.
+func (p *Partition) publishTimes(ctx context.Context, firing api.Publish) error {
+	if err := p.quotas.AdmitFiring(ctx, p.shard, len(firing.Publish.Messages)); err != nil {
 		return err
 	}
-	reply, err := p.Publish(ctx, firingOf(s, times))
-	if code.Is(err, code.MutationFenced) {
-		return nil
-	}
+	reply, err := p.Publish(ctx, firing)
 	for _, r := range reply.Result.Messages {
 		switch {
 		case r.Duplicate:

@@ -161,6 +161,7 @@ func (p *Partition) Describe(info api.QueueInfo) (api.QueueInfo, error) {
 			own.Unmatched, own.UnmatchedLately = meta.Unmatched, p.UnmatchedLately()
 			own.UnmatchedKept = meta.UnmatchedKept.Total()
 			own.ScheduleFault, own.ClockAheadMs = p.ScheduleFault(), p.ClockAheadMs()
+			own.ScheduleWarnings = p.ScheduleWarnings()
 		}
 	}
 	return info, p.fence.or(nil)

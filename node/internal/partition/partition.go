@@ -37,6 +37,7 @@ type State interface {
 	Filtered(id queue.GroupID, a queue.Address) (bool, error)
 	Schedule(name string) (queue.Schedule, bool, error)
 	Schedules(after string, limit int) ([]queue.Schedule, error)
+	PendingRun(of *queue.Schedule) (queue.PendingRun, error)
 	Oldest(id queue.GroupID, now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
 	Count(id queue.GroupID, now queue.Stamp, home *queue.HomeView) (queue.Count, error)
 	OldestStored(now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
@@ -123,6 +124,7 @@ type Partition struct {
 	leadership leadership
 	counts     counts
 	timers     timers
+	review     scheduleReview
 	level      *quorumLevel
 	probing    atomic.Bool   // a barrier is on its way
 	quorum     atomic.Uint32 // as it was last told in the log
@@ -329,7 +331,7 @@ func (p *Partition) Applied(a queue.Applied) {
 		p.groups.Store(true)
 	}
 	if a.Schedules {
-		p.timers.current.Store(false)
+		p.schedulesChanged()
 	}
 	p.moved.Store(true)
 }
@@ -338,7 +340,7 @@ func (p *Partition) Applied(a queue.Applied) {
 func (p *Partition) Reload() {
 	p.keeper.Installed()
 	p.outbox.Installed()
-	p.timers.current.Store(false)
+	p.schedulesChanged()
 	p.groups.Store(true)
 }
 

@@ -35,11 +35,15 @@ func (s Schedule) exists() error {
 	return api.UnknownSchedule(q.Tenant, q.Name, s.have.Name)
 }
 
-// Put makes or replaces the schedule. A schedule that exists keeps its pause.
+// Put makes or replaces the schedule. A schedule that exists keeps its pause, and an unchanged expression keeps its
+// meaning.
 func (s Schedule) Put(ctx context.Context, spec queue.ScheduleSpec) (*tierqv1.PutScheduleResponse, error) {
 	out := &tierqv1.PutScheduleResponse{Created: s.have.Version == 0}
 	if !out.Created {
 		spec.Paused = s.have.Paused
+	}
+	if spec.Cron == s.have.Cron && (s.have.Crontab || isLegacy(&s.have)) {
+		spec.Crontab = s.have.Crontab
 	}
 	if out.Changed = out.Created || !spec.Equal(&s.have.ScheduleSpec); !out.Changed {
 		out.Schedule = s.p.describeSchedule(&s.have)
@@ -52,8 +56,11 @@ func (s Schedule) Put(ctx context.Context, spec queue.ScheduleSpec) (*tierqv1.Pu
 	return out, err
 }
 
-// mayFire refuses a schedule whose messages the queue would refuse for good.
+// mayFire refuses a schedule without times, or whose messages the queue would refuse for good.
 func (p *Partition) mayFire(spec *queue.ScheduleSpec) error {
+	if _, err := timetableOf(&queue.Schedule{ScheduleSpec: *spec}); err != nil {
+		return code.New(code.InvalidArgument, "%v", err)
+	}
 	options, ok := p.fleet.Options(p.shard)
 	switch options.EnsureDefaults(); {
 	case !ok:
@@ -94,7 +101,7 @@ func (s Schedule) Delete(ctx context.Context) error {
 }
 
 func (s Schedule) store(ctx context.Context, spec queue.ScheduleSpec, restart bool) (*tierqv1.Schedule, error) {
-	level, what := api.LevelOfSchedule(spec.Cron)
+	level, what := api.LevelOfSchedule(spec.Timing)
 	if err := s.p.needLevel(ctx, level, what); err != nil {
 		return nil, err
 	}
@@ -153,7 +160,8 @@ func (p *Partition) describeSchedule(s *queue.Schedule) *tierqv1.Schedule {
 	if s.Paused || err != nil {
 		return out
 	}
-	times := dueTimes(table, s, now)
+	out.Skipping, _ = p.skipping(s)
+	times, _ := dueTimes(table, s, now)
 	from := int64(max(s.After, uint64(now/1000)))
 	for at := table.Next(from); at != 0 && len(times) < nextTimes; at = table.Next(at) {
 		times = append(times, at)
@@ -165,12 +173,34 @@ func (p *Partition) describeSchedule(s *queue.Schedule) *tierqv1.Schedule {
 }
 
 func timetableOf(s *queue.Schedule) (*timetable.Timetable, error) {
-	return timetable.New(s.Cron, s.EverySeconds*1000, s.Zone)
+	build := timetable.NewLegacy
+	if s.Crontab {
+		build = timetable.New
+	}
+	table, err := build(s.Cron, s.EverySeconds*1000, s.Zone)
+	if err != nil {
+		return nil, err
+	}
+	return table.Since(int64(s.WallAt), int64(s.Wall)), nil
+}
+
+// isLegacy says whether an earlier version has stored a schedule, and a crontab would give it other times.
+func isLegacy(s *queue.Schedule) bool { return !s.Crontab && timetable.LegacyDiffers(s.Cron, s.Zone) }
+
+// schedulesChanged must not block.
+func (p *Partition) schedulesChanged() {
+	p.timers.current.Store(false)
+	p.review.changes.Add(1)
 }
 
 // missedToFire is how many of the newest missed times each policy fires.
 var missedToFire = [...]int{queue.MissedLatest: 1, queue.MissedAll: 1000, queue.MissedNone: 0}
 
-func dueTimes(table *timetable.Timetable, s *queue.Schedule, now queue.Stamp) []int64 {
-	return table.Due(int64(s.After), int64(now/1000), missedToFire[s.Missed])
+// dueTimes returns the times to fire. SkipIfPending would store only the first, so the newest supersedes the others.
+func dueTimes(table *timetable.Timetable, s *queue.Schedule, now queue.Stamp) (times, superseded []int64) {
+	times = table.Due(int64(s.After), int64(now/1000), missedToFire[s.Missed])
+	if last := len(times) - 1; s.SkipIfPending && last > 0 {
+		return times[last:], times[:last]
+	}
+	return times, nil
 }

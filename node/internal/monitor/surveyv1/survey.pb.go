@@ -301,11 +301,12 @@ type Replica struct {
 	Standing  *v1.ReplicaStanding `protobuf:"bytes,6,opt,name=standing,proto3" json:"standing,omitempty"`
 	LastRound *v1.CheckRound      `protobuf:"bytes,7,opt,name=last_round,json=lastRound,proto3" json:"last_round,omitempty"`
 	// As in tierq.v1.Partition. They change with time, so they are not part of stored.
-	UnmatchedLately bool   `protobuf:"varint,8,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
-	ScheduleFault   string `protobuf:"bytes,9,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
-	ClockAheadMs    uint64 `protobuf:"varint,10,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	UnmatchedLately  bool                  `protobuf:"varint,8,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
+	ScheduleFault    string                `protobuf:"bytes,9,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
+	ClockAheadMs     uint64                `protobuf:"varint,10,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
+	ScheduleWarnings []*v1.ScheduleWarning `protobuf:"bytes,11,rep,name=schedule_warnings,json=scheduleWarnings,proto3" json:"schedule_warnings,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
@@ -406,6 +407,13 @@ func (x *Replica) GetClockAheadMs() uint64 {
 		return x.ClockAheadMs
 	}
 	return 0
+}
+
+func (x *Replica) GetScheduleWarnings() []*v1.ScheduleWarning {
+	if x != nil {
+		return x.ScheduleWarnings
+	}
+	return nil
 }
 
 type Lead struct {
@@ -712,7 +720,7 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breceives\x18\x03 \x01(\x04R\breceives\x12\x1c\n" +
-	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xa2\x03\n" +
+	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xea\x03\n" +
 	"\aReplica\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12)\n" +
 	"\x04lead\x18\x02 \x01(\v2\x15.tierq.survey.v1.LeadR\x04lead\x12/\n" +
@@ -725,7 +733,8 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x10unmatched_lately\x18\b \x01(\bR\x0funmatchedLately\x12%\n" +
 	"\x0eschedule_fault\x18\t \x01(\tR\rscheduleFault\x12$\n" +
 	"\x0eclock_ahead_ms\x18\n" +
-	" \x01(\x04R\fclockAheadMs\"^\n" +
+	" \x01(\x04R\fclockAheadMs\x12F\n" +
+	"\x11schedule_warnings\x18\v \x03(\v2\x19.tierq.v1.ScheduleWarningR\x10scheduleWarnings\"^\n" +
 	"\x04Lead\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fquorum_state\x18\x02 \x01(\rR\vquorumState\x12\x1f\n" +
@@ -783,10 +792,11 @@ var file_surveyv1_survey_proto_goTypes = []any{
 	(*v1.Tenant)(nil),          // 11: tierq.v1.Tenant
 	(*v1.ReplicaStanding)(nil), // 12: tierq.v1.ReplicaStanding
 	(*v1.CheckRound)(nil),      // 13: tierq.v1.CheckRound
-	(*v1.Group)(nil),           // 14: tierq.v1.Group
-	(*v1.ParkedExport)(nil),    // 15: tierq.v1.ParkedExport
-	(*v1.GroupAccount)(nil),    // 16: tierq.v1.GroupAccount
-	(*v1.Growth)(nil),          // 17: tierq.v1.Growth
+	(*v1.ScheduleWarning)(nil), // 14: tierq.v1.ScheduleWarning
+	(*v1.Group)(nil),           // 15: tierq.v1.Group
+	(*v1.ParkedExport)(nil),    // 16: tierq.v1.ParkedExport
+	(*v1.GroupAccount)(nil),    // 17: tierq.v1.GroupAccount
+	(*v1.Growth)(nil),          // 18: tierq.v1.Growth
 }
 var file_surveyv1_survey_proto_depIdxs = []int32{
 	2,  // 0: tierq.survey.v1.ReportResponse.report:type_name -> tierq.survey.v1.Report
@@ -801,17 +811,18 @@ var file_surveyv1_survey_proto_depIdxs = []int32{
 	7,  // 9: tierq.survey.v1.Replica.live:type_name -> tierq.survey.v1.Live
 	12, // 10: tierq.survey.v1.Replica.standing:type_name -> tierq.v1.ReplicaStanding
 	13, // 11: tierq.survey.v1.Replica.last_round:type_name -> tierq.v1.CheckRound
-	14, // 12: tierq.survey.v1.Stored.groups:type_name -> tierq.v1.Group
-	15, // 13: tierq.survey.v1.Live.parked:type_name -> tierq.v1.ParkedExport
-	16, // 14: tierq.survey.v1.Live.account:type_name -> tierq.v1.GroupAccount
-	17, // 15: tierq.survey.v1.Report.GrowthsEntry.value:type_name -> tierq.v1.Growth
-	0,  // 16: tierq.survey.v1.SurveyService.Report:input_type -> tierq.survey.v1.ReportRequest
-	1,  // 17: tierq.survey.v1.SurveyService.Report:output_type -> tierq.survey.v1.ReportResponse
-	17, // [17:18] is the sub-list for method output_type
-	16, // [16:17] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	14, // 12: tierq.survey.v1.Replica.schedule_warnings:type_name -> tierq.v1.ScheduleWarning
+	15, // 13: tierq.survey.v1.Stored.groups:type_name -> tierq.v1.Group
+	16, // 14: tierq.survey.v1.Live.parked:type_name -> tierq.v1.ParkedExport
+	17, // 15: tierq.survey.v1.Live.account:type_name -> tierq.v1.GroupAccount
+	18, // 16: tierq.survey.v1.Report.GrowthsEntry.value:type_name -> tierq.v1.Growth
+	0,  // 17: tierq.survey.v1.SurveyService.Report:input_type -> tierq.survey.v1.ReportRequest
+	1,  // 18: tierq.survey.v1.SurveyService.Report:output_type -> tierq.survey.v1.ReportResponse
+	18, // [18:19] is the sub-list for method output_type
+	17, // [17:18] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_surveyv1_survey_proto_init() }

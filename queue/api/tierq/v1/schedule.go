@@ -15,6 +15,13 @@ const (
 	ScheduledHeader = "tierq-scheduled-unix-ms"
 )
 
+// The kinds of a ScheduleWarning.
+const (
+	ScheduleWarningSkipping   = "skipping"
+	ScheduleWarningLegacyCron = "legacy-cron"
+	ScheduleWarningOldZones   = "old-zones"
+)
+
 // Canonical returns a copy of a specification as hosts answer with it, so that equal specifications compare equal.
 // It respells a step of a whole field, such as */60 minutes, and a zone in lower case in the form that every version
 // reads. x may be nil.

@@ -84,7 +84,7 @@ type ScheduleSpec struct {
 	// A name of the time zone database, such as Europe/Berlin; empty means UTC.
 	Zone   string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	Missed Missed `protobuf:"varint,4,opt,name=missed,proto3,enum=tierq.v1.Missed" json:"missed,omitempty"`
-	// Skips a run while some group has neither finished nor dead-lettered the schedule's last message.
+	// Skips a run while some group has neither finished nor dead-lettered an earlier message of the schedule.
 	SkipIfPending bool `protobuf:"varint,5,opt,name=skip_if_pending,json=skipIfPending,proto3" json:"skip_if_pending,omitempty"`
 	// Body and headers have at most 8 KiB together.
 	Body []byte `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
@@ -231,7 +231,9 @@ type Schedule struct {
 	Refusal *ScheduleRefusal `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	// True if a wrong clock has caused a future run to fire, so nothing fires until the time of that run. ResumeSchedule
 	// resets the schedule.
-	Ahead         bool `protobuf:"varint,12,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Ahead bool `protobuf:"varint,12,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	// Set if skip_if_pending has skipped the last three or more runs, and would skip the next one too.
+	Skipping      *ScheduleSkipping `protobuf:"bytes,13,opt,name=skipping,proto3" json:"skipping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +352,84 @@ func (x *Schedule) GetAhead() bool {
 	return false
 }
 
+func (x *Schedule) GetSkipping() *ScheduleSkipping {
+	if x != nil {
+		return x.Skipping
+	}
+	return nil
+}
+
+// ScheduleSkipping says what a schedule with skip_if_pending waits for.
+type ScheduleSkipping struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of runs that were skipped in a row, and the time of the first.
+	Runs        uint64 `protobuf:"varint,1,opt,name=runs,proto3" json:"runs,omitempty"`
+	SinceUnixMs uint64 `protobuf:"varint,2,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	// The unfinished message, and the groups that have not finished it. The list is empty if the queue has no groups.
+	Address       uint64   `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
+	Groups        []string `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleSkipping) Reset() {
+	*x = ScheduleSkipping{}
+	mi := &file_tierq_v1_schedule_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleSkipping) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleSkipping) ProtoMessage() {}
+
+func (x *ScheduleSkipping) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_schedule_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleSkipping.ProtoReflect.Descriptor instead.
+func (*ScheduleSkipping) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ScheduleSkipping) GetRuns() uint64 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
+}
+
+func (x *ScheduleSkipping) GetSinceUnixMs() uint64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+func (x *ScheduleSkipping) GetAddress() uint64 {
+	if x != nil {
+		return x.Address
+	}
+	return 0
+}
+
+func (x *ScheduleSkipping) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // ScheduleRefusal says why a run was not published. The leader retries a refused run every second.
 type ScheduleRefusal struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -365,7 +445,7 @@ type ScheduleRefusal struct {
 
 func (x *ScheduleRefusal) Reset() {
 	*x = ScheduleRefusal{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[2]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +457,7 @@ func (x *ScheduleRefusal) String() string {
 func (*ScheduleRefusal) ProtoMessage() {}
 
 func (x *ScheduleRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[2]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +470,7 @@ func (x *ScheduleRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRefusal.ProtoReflect.Descriptor instead.
 func (*ScheduleRefusal) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{2}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ScheduleRefusal) GetCode() uint32 {
@@ -439,7 +519,7 @@ type PutScheduleRequest struct {
 
 func (x *PutScheduleRequest) Reset() {
 	*x = PutScheduleRequest{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[3]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -451,7 +531,7 @@ func (x *PutScheduleRequest) String() string {
 func (*PutScheduleRequest) ProtoMessage() {}
 
 func (x *PutScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[3]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -464,7 +544,7 @@ func (x *PutScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutScheduleRequest.ProtoReflect.Descriptor instead.
 func (*PutScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{3}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutScheduleRequest) GetQueue() string {
@@ -500,7 +580,7 @@ type PutScheduleResponse struct {
 
 func (x *PutScheduleResponse) Reset() {
 	*x = PutScheduleResponse{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[4]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -512,7 +592,7 @@ func (x *PutScheduleResponse) String() string {
 func (*PutScheduleResponse) ProtoMessage() {}
 
 func (x *PutScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[4]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -525,7 +605,7 @@ func (x *PutScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutScheduleResponse.ProtoReflect.Descriptor instead.
 func (*PutScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{4}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PutScheduleResponse) GetSchedule() *Schedule {
@@ -566,7 +646,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[5]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +658,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[5]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +671,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{5}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListSchedulesRequest) GetQueue() string {
@@ -640,7 +720,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[6]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +732,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[6]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +745,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{6}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -692,7 +772,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[7]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +784,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[7]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +797,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{7}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteScheduleRequest) GetQueue() string {
@@ -742,7 +822,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[8]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +834,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[8]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +847,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{9}
 }
 
 type PauseScheduleRequest struct {
@@ -780,7 +860,7 @@ type PauseScheduleRequest struct {
 
 func (x *PauseScheduleRequest) Reset() {
 	*x = PauseScheduleRequest{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[9]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +872,7 @@ func (x *PauseScheduleRequest) String() string {
 func (*PauseScheduleRequest) ProtoMessage() {}
 
 func (x *PauseScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[9]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +885,7 @@ func (x *PauseScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseScheduleRequest.ProtoReflect.Descriptor instead.
 func (*PauseScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PauseScheduleRequest) GetQueue() string {
@@ -831,7 +911,7 @@ type PauseScheduleResponse struct {
 
 func (x *PauseScheduleResponse) Reset() {
 	*x = PauseScheduleResponse{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[10]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -843,7 +923,7 @@ func (x *PauseScheduleResponse) String() string {
 func (*PauseScheduleResponse) ProtoMessage() {}
 
 func (x *PauseScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[10]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -856,7 +936,7 @@ func (x *PauseScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseScheduleResponse.ProtoReflect.Descriptor instead.
 func (*PauseScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PauseScheduleResponse) GetSchedule() *Schedule {
@@ -876,7 +956,7 @@ type ResumeScheduleRequest struct {
 
 func (x *ResumeScheduleRequest) Reset() {
 	*x = ResumeScheduleRequest{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[11]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +968,7 @@ func (x *ResumeScheduleRequest) String() string {
 func (*ResumeScheduleRequest) ProtoMessage() {}
 
 func (x *ResumeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[11]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +981,7 @@ func (x *ResumeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ResumeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResumeScheduleRequest) GetQueue() string {
@@ -927,7 +1007,7 @@ type ResumeScheduleResponse struct {
 
 func (x *ResumeScheduleResponse) Reset() {
 	*x = ResumeScheduleResponse{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[12]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -939,7 +1019,7 @@ func (x *ResumeScheduleResponse) String() string {
 func (*ResumeScheduleResponse) ProtoMessage() {}
 
 func (x *ResumeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[12]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -952,7 +1032,7 @@ func (x *ResumeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ResumeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeScheduleResponse) GetSchedule() *Schedule {
@@ -975,7 +1055,7 @@ type RunScheduleRequest struct {
 
 func (x *RunScheduleRequest) Reset() {
 	*x = RunScheduleRequest{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[13]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1067,7 @@ func (x *RunScheduleRequest) String() string {
 func (*RunScheduleRequest) ProtoMessage() {}
 
 func (x *RunScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[13]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1080,7 @@ func (x *RunScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunScheduleRequest.ProtoReflect.Descriptor instead.
 func (*RunScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RunScheduleRequest) GetQueue() string {
@@ -1034,7 +1114,7 @@ type RunScheduleResponse struct {
 
 func (x *RunScheduleResponse) Reset() {
 	*x = RunScheduleResponse{}
-	mi := &file_tierq_v1_schedule_proto_msgTypes[14]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1126,7 @@ func (x *RunScheduleResponse) String() string {
 func (*RunScheduleResponse) ProtoMessage() {}
 
 func (x *RunScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_schedule_proto_msgTypes[14]
+	mi := &file_tierq_v1_schedule_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1139,7 @@ func (x *RunScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunScheduleResponse.ProtoReflect.Descriptor instead.
 func (*RunScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{14}
+	return file_tierq_v1_schedule_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunScheduleResponse) GetPartition() uint32 {
@@ -1093,7 +1173,7 @@ const file_tierq_v1_schedule_proto_rawDesc = "" +
 	"\bpriority\x18\t \x01(\rR\bpriority\x12\x15\n" +
 	"\x06ttl_ms\x18\n" +
 	" \x01(\x04R\x05ttlMs\x12\x16\n" +
-	"\x06paused\x18\v \x01(\bR\x06paused\"\xfa\x02\n" +
+	"\x06paused\x18\v \x01(\bR\x06paused\"\xb2\x03\n" +
 	"\bSchedule\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12*\n" +
@@ -1109,7 +1189,13 @@ const file_tierq_v1_schedule_proto_rawDesc = "" +
 	"\askipped\x18\n" +
 	" \x01(\x04R\askipped\x123\n" +
 	"\arefusal\x18\v \x01(\v2\x19.tierq.v1.ScheduleRefusalR\arefusal\x12\x14\n" +
-	"\x05ahead\x18\f \x01(\bR\x05ahead\"\x8a\x01\n" +
+	"\x05ahead\x18\f \x01(\bR\x05ahead\x126\n" +
+	"\bskipping\x18\r \x01(\v2\x1a.tierq.v1.ScheduleSkippingR\bskipping\"|\n" +
+	"\x10ScheduleSkipping\x12\x12\n" +
+	"\x04runs\x18\x01 \x01(\x04R\x04runs\x12\"\n" +
+	"\rsince_unix_ms\x18\x02 \x01(\x04R\vsinceUnixMs\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\x04R\aaddress\x12\x16\n" +
+	"\x06groups\x18\x04 \x03(\tR\x06groups\"\x8a\x01\n" +
 	"\x0fScheduleRefusal\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1183,53 +1269,55 @@ func file_tierq_v1_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tierq_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_tierq_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_tierq_v1_schedule_proto_goTypes = []any{
 	(Missed)(0),                    // 0: tierq.v1.Missed
 	(*ScheduleSpec)(nil),           // 1: tierq.v1.ScheduleSpec
 	(*Schedule)(nil),               // 2: tierq.v1.Schedule
-	(*ScheduleRefusal)(nil),        // 3: tierq.v1.ScheduleRefusal
-	(*PutScheduleRequest)(nil),     // 4: tierq.v1.PutScheduleRequest
-	(*PutScheduleResponse)(nil),    // 5: tierq.v1.PutScheduleResponse
-	(*ListSchedulesRequest)(nil),   // 6: tierq.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),  // 7: tierq.v1.ListSchedulesResponse
-	(*DeleteScheduleRequest)(nil),  // 8: tierq.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil), // 9: tierq.v1.DeleteScheduleResponse
-	(*PauseScheduleRequest)(nil),   // 10: tierq.v1.PauseScheduleRequest
-	(*PauseScheduleResponse)(nil),  // 11: tierq.v1.PauseScheduleResponse
-	(*ResumeScheduleRequest)(nil),  // 12: tierq.v1.ResumeScheduleRequest
-	(*ResumeScheduleResponse)(nil), // 13: tierq.v1.ResumeScheduleResponse
-	(*RunScheduleRequest)(nil),     // 14: tierq.v1.RunScheduleRequest
-	(*RunScheduleResponse)(nil),    // 15: tierq.v1.RunScheduleResponse
-	(*Header)(nil),                 // 16: tierq.v1.Header
+	(*ScheduleSkipping)(nil),       // 3: tierq.v1.ScheduleSkipping
+	(*ScheduleRefusal)(nil),        // 4: tierq.v1.ScheduleRefusal
+	(*PutScheduleRequest)(nil),     // 5: tierq.v1.PutScheduleRequest
+	(*PutScheduleResponse)(nil),    // 6: tierq.v1.PutScheduleResponse
+	(*ListSchedulesRequest)(nil),   // 7: tierq.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),  // 8: tierq.v1.ListSchedulesResponse
+	(*DeleteScheduleRequest)(nil),  // 9: tierq.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil), // 10: tierq.v1.DeleteScheduleResponse
+	(*PauseScheduleRequest)(nil),   // 11: tierq.v1.PauseScheduleRequest
+	(*PauseScheduleResponse)(nil),  // 12: tierq.v1.PauseScheduleResponse
+	(*ResumeScheduleRequest)(nil),  // 13: tierq.v1.ResumeScheduleRequest
+	(*ResumeScheduleResponse)(nil), // 14: tierq.v1.ResumeScheduleResponse
+	(*RunScheduleRequest)(nil),     // 15: tierq.v1.RunScheduleRequest
+	(*RunScheduleResponse)(nil),    // 16: tierq.v1.RunScheduleResponse
+	(*Header)(nil),                 // 17: tierq.v1.Header
 }
 var file_tierq_v1_schedule_proto_depIdxs = []int32{
 	0,  // 0: tierq.v1.ScheduleSpec.missed:type_name -> tierq.v1.Missed
-	16, // 1: tierq.v1.ScheduleSpec.headers:type_name -> tierq.v1.Header
+	17, // 1: tierq.v1.ScheduleSpec.headers:type_name -> tierq.v1.Header
 	1,  // 2: tierq.v1.Schedule.spec:type_name -> tierq.v1.ScheduleSpec
-	3,  // 3: tierq.v1.Schedule.refusal:type_name -> tierq.v1.ScheduleRefusal
-	1,  // 4: tierq.v1.PutScheduleRequest.spec:type_name -> tierq.v1.ScheduleSpec
-	2,  // 5: tierq.v1.PutScheduleResponse.schedule:type_name -> tierq.v1.Schedule
-	2,  // 6: tierq.v1.ListSchedulesResponse.schedules:type_name -> tierq.v1.Schedule
-	2,  // 7: tierq.v1.PauseScheduleResponse.schedule:type_name -> tierq.v1.Schedule
-	2,  // 8: tierq.v1.ResumeScheduleResponse.schedule:type_name -> tierq.v1.Schedule
-	4,  // 9: tierq.v1.ScheduleService.PutSchedule:input_type -> tierq.v1.PutScheduleRequest
-	6,  // 10: tierq.v1.ScheduleService.ListSchedules:input_type -> tierq.v1.ListSchedulesRequest
-	8,  // 11: tierq.v1.ScheduleService.DeleteSchedule:input_type -> tierq.v1.DeleteScheduleRequest
-	10, // 12: tierq.v1.ScheduleService.PauseSchedule:input_type -> tierq.v1.PauseScheduleRequest
-	12, // 13: tierq.v1.ScheduleService.ResumeSchedule:input_type -> tierq.v1.ResumeScheduleRequest
-	14, // 14: tierq.v1.ScheduleService.RunSchedule:input_type -> tierq.v1.RunScheduleRequest
-	5,  // 15: tierq.v1.ScheduleService.PutSchedule:output_type -> tierq.v1.PutScheduleResponse
-	7,  // 16: tierq.v1.ScheduleService.ListSchedules:output_type -> tierq.v1.ListSchedulesResponse
-	9,  // 17: tierq.v1.ScheduleService.DeleteSchedule:output_type -> tierq.v1.DeleteScheduleResponse
-	11, // 18: tierq.v1.ScheduleService.PauseSchedule:output_type -> tierq.v1.PauseScheduleResponse
-	13, // 19: tierq.v1.ScheduleService.ResumeSchedule:output_type -> tierq.v1.ResumeScheduleResponse
-	15, // 20: tierq.v1.ScheduleService.RunSchedule:output_type -> tierq.v1.RunScheduleResponse
-	15, // [15:21] is the sub-list for method output_type
-	9,  // [9:15] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	4,  // 3: tierq.v1.Schedule.refusal:type_name -> tierq.v1.ScheduleRefusal
+	3,  // 4: tierq.v1.Schedule.skipping:type_name -> tierq.v1.ScheduleSkipping
+	1,  // 5: tierq.v1.PutScheduleRequest.spec:type_name -> tierq.v1.ScheduleSpec
+	2,  // 6: tierq.v1.PutScheduleResponse.schedule:type_name -> tierq.v1.Schedule
+	2,  // 7: tierq.v1.ListSchedulesResponse.schedules:type_name -> tierq.v1.Schedule
+	2,  // 8: tierq.v1.PauseScheduleResponse.schedule:type_name -> tierq.v1.Schedule
+	2,  // 9: tierq.v1.ResumeScheduleResponse.schedule:type_name -> tierq.v1.Schedule
+	5,  // 10: tierq.v1.ScheduleService.PutSchedule:input_type -> tierq.v1.PutScheduleRequest
+	7,  // 11: tierq.v1.ScheduleService.ListSchedules:input_type -> tierq.v1.ListSchedulesRequest
+	9,  // 12: tierq.v1.ScheduleService.DeleteSchedule:input_type -> tierq.v1.DeleteScheduleRequest
+	11, // 13: tierq.v1.ScheduleService.PauseSchedule:input_type -> tierq.v1.PauseScheduleRequest
+	13, // 14: tierq.v1.ScheduleService.ResumeSchedule:input_type -> tierq.v1.ResumeScheduleRequest
+	15, // 15: tierq.v1.ScheduleService.RunSchedule:input_type -> tierq.v1.RunScheduleRequest
+	6,  // 16: tierq.v1.ScheduleService.PutSchedule:output_type -> tierq.v1.PutScheduleResponse
+	8,  // 17: tierq.v1.ScheduleService.ListSchedules:output_type -> tierq.v1.ListSchedulesResponse
+	10, // 18: tierq.v1.ScheduleService.DeleteSchedule:output_type -> tierq.v1.DeleteScheduleResponse
+	12, // 19: tierq.v1.ScheduleService.PauseSchedule:output_type -> tierq.v1.PauseScheduleResponse
+	14, // 20: tierq.v1.ScheduleService.ResumeSchedule:output_type -> tierq.v1.ResumeScheduleResponse
+	16, // 21: tierq.v1.ScheduleService.RunSchedule:output_type -> tierq.v1.RunScheduleResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_schedule_proto_init() }
@@ -1238,14 +1326,14 @@ func file_tierq_v1_schedule_proto_init() {
 		return
 	}
 	file_tierq_v1_tierq_proto_init()
-	file_tierq_v1_schedule_proto_msgTypes[5].OneofWrappers = []any{}
+	file_tierq_v1_schedule_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_schedule_proto_rawDesc), len(file_tierq_v1_schedule_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -842,9 +842,11 @@ type Partition struct {
 	UnmatchedKept uint64 `protobuf:"varint,20,opt,name=unmatched_kept,json=unmatchedKept,proto3" json:"unmatched_kept,omitempty"`
 	// How far the partition's clock is ahead of the hosts' clocks, as the result of a wrong clock. A difference of up to
 	// a second is reported as 0. Set by DescribeQueue.
-	ClockAheadMs  uint64 `protobuf:"varint,15,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClockAheadMs uint64 `protobuf:"varint,15,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
+	// What needs attention in the partition's schedules, at most ten of each kind. Set by DescribeQueue.
+	ScheduleWarnings []*ScheduleWarning `protobuf:"bytes,21,rep,name=schedule_warnings,json=scheduleWarnings,proto3" json:"schedule_warnings,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
@@ -989,6 +991,66 @@ func (x *Partition) GetClockAheadMs() uint64 {
 	return 0
 }
 
+func (x *Partition) GetScheduleWarnings() []*ScheduleWarning {
+	if x != nil {
+		return x.ScheduleWarnings
+	}
+	return nil
+}
+
+type ScheduleWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "skipping", "legacy-cron" or "old-zones".
+	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleWarning) Reset() {
+	*x = ScheduleWarning{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleWarning) ProtoMessage() {}
+
+func (x *ScheduleWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleWarning.ProtoReflect.Descriptor instead.
+func (*ScheduleWarning) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ScheduleWarning) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ScheduleWarning) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 type Queue struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1025,7 +1087,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[6]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1099,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[6]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1112,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{6}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Queue) GetName() string {
@@ -1187,7 +1249,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[7]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1261,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[7]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1274,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{7}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListQueuesRequest) GetPrefix() string {
@@ -1256,7 +1318,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[8]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1330,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[8]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1343,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1309,7 +1371,7 @@ type DescribeQueueRequest struct {
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[9]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1321,7 +1383,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[9]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1334,7 +1396,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DescribeQueueRequest) GetName() string {
@@ -1360,7 +1422,7 @@ type DescribeQueueResponse struct {
 
 func (x *DescribeQueueResponse) Reset() {
 	*x = DescribeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[10]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1434,7 @@ func (x *DescribeQueueResponse) String() string {
 func (*DescribeQueueResponse) ProtoMessage() {}
 
 func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[10]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1447,7 @@ func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DescribeQueueResponse) GetQueue() *Queue {
@@ -1404,7 +1466,7 @@ type LocateQueueRequest struct {
 
 func (x *LocateQueueRequest) Reset() {
 	*x = LocateQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[11]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1478,7 @@ func (x *LocateQueueRequest) String() string {
 func (*LocateQueueRequest) ProtoMessage() {}
 
 func (x *LocateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[11]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1491,7 @@ func (x *LocateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateQueueRequest.ProtoReflect.Descriptor instead.
 func (*LocateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LocateQueueRequest) GetName() string {
@@ -1451,7 +1513,7 @@ type LocateQueueResponse struct {
 
 func (x *LocateQueueResponse) Reset() {
 	*x = LocateQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[12]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1525,7 @@ func (x *LocateQueueResponse) String() string {
 func (*LocateQueueResponse) ProtoMessage() {}
 
 func (x *LocateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[12]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1538,7 @@ func (x *LocateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateQueueResponse.ProtoReflect.Descriptor instead.
 func (*LocateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LocateQueueResponse) GetId() uint64 {
@@ -1509,7 +1571,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[13]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1583,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[13]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1596,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -1552,7 +1614,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[14]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1626,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[14]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1639,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{14}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{15}
 }
 
 type Header struct {
@@ -1590,7 +1652,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[15]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1664,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[15]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1677,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{15}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Header) GetName() string {
@@ -1660,7 +1722,7 @@ type OutMessage struct {
 
 func (x *OutMessage) Reset() {
 	*x = OutMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1734,7 @@ func (x *OutMessage) String() string {
 func (*OutMessage) ProtoMessage() {}
 
 func (x *OutMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1747,7 @@ func (x *OutMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutMessage.ProtoReflect.Descriptor instead.
 func (*OutMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{16}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *OutMessage) GetBody() []byte {
@@ -1792,7 +1854,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1866,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1879,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{17}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PublishRequest) GetQueue() string {
@@ -1905,7 +1967,7 @@ type PublishResult struct {
 
 func (x *PublishResult) Reset() {
 	*x = PublishResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +1979,7 @@ func (x *PublishResult) String() string {
 func (*PublishResult) ProtoMessage() {}
 
 func (x *PublishResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +1992,7 @@ func (x *PublishResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishResult.ProtoReflect.Descriptor instead.
 func (*PublishResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{18}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PublishResult) GetCode() uint32 {
@@ -2008,7 +2070,7 @@ type PublishedPart struct {
 
 func (x *PublishedPart) Reset() {
 	*x = PublishedPart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2082,7 @@ func (x *PublishedPart) String() string {
 func (*PublishedPart) ProtoMessage() {}
 
 func (x *PublishedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2095,7 @@ func (x *PublishedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedPart.ProtoReflect.Descriptor instead.
 func (*PublishedPart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{19}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PublishedPart) GetPartition() uint32 {
@@ -2088,7 +2150,7 @@ type PublishResponse struct {
 
 func (x *PublishResponse) Reset() {
 	*x = PublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2162,7 @@ func (x *PublishResponse) String() string {
 func (*PublishResponse) ProtoMessage() {}
 
 func (x *PublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2175,7 @@ func (x *PublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishResponse.ProtoReflect.Descriptor instead.
 func (*PublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{20}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PublishResponse) GetResults() []*PublishResult {
@@ -2222,7 +2284,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2296,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2309,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{21}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupConfig) GetLeaseMs() uint64 {
@@ -2397,7 +2459,7 @@ type Filter struct {
 
 func (x *Filter) Reset() {
 	*x = Filter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2471,7 @@ func (x *Filter) String() string {
 func (*Filter) ProtoMessage() {}
 
 func (x *Filter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2484,7 @@ func (x *Filter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Filter.ProtoReflect.Descriptor instead.
 func (*Filter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{22}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Filter) GetClauses() []*FilterClause {
@@ -2449,7 +2511,7 @@ type FilterClause struct {
 
 func (x *FilterClause) Reset() {
 	*x = FilterClause{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2523,7 @@ func (x *FilterClause) String() string {
 func (*FilterClause) ProtoMessage() {}
 
 func (x *FilterClause) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2536,7 @@ func (x *FilterClause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterClause.ProtoReflect.Descriptor instead.
 func (*FilterClause) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FilterClause) GetTerms() []*FilterTerm {
@@ -2501,7 +2563,7 @@ type FilterTerm struct {
 
 func (x *FilterTerm) Reset() {
 	*x = FilterTerm{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2575,7 @@ func (x *FilterTerm) String() string {
 func (*FilterTerm) ProtoMessage() {}
 
 func (x *FilterTerm) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2588,7 @@ func (x *FilterTerm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterTerm.ProtoReflect.Descriptor instead.
 func (*FilterTerm) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FilterTerm) GetHeader() string {
@@ -2581,7 +2643,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2655,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2668,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Limits) GetRate() *Rate {
@@ -2646,7 +2708,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2720,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2733,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -2758,7 +2820,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2770,7 +2832,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2783,7 +2845,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Group) GetQueue() string {
@@ -3048,7 +3110,7 @@ type GroupAccount struct {
 
 func (x *GroupAccount) Reset() {
 	*x = GroupAccount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3122,7 @@ func (x *GroupAccount) String() string {
 func (*GroupAccount) ProtoMessage() {}
 
 func (x *GroupAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3135,7 @@ func (x *GroupAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupAccount.ProtoReflect.Descriptor instead.
 func (*GroupAccount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GroupAccount) GetReady() uint64 {
@@ -3163,7 +3225,7 @@ type ParkedExport struct {
 
 func (x *ParkedExport) Reset() {
 	*x = ParkedExport{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3175,7 +3237,7 @@ func (x *ParkedExport) String() string {
 func (*ParkedExport) ProtoMessage() {}
 
 func (x *ParkedExport) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3188,7 +3250,7 @@ func (x *ParkedExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedExport.ProtoReflect.Descriptor instead.
 func (*ParkedExport) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ParkedExport) GetCode() uint32 {
@@ -3245,7 +3307,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3319,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3332,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Start) GetAt() string {
@@ -3311,7 +3373,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3385,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3398,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateGroupRequest) GetQueue() string {
@@ -3397,7 +3459,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3409,7 +3471,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3422,7 +3484,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -3443,7 +3505,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3517,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3530,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListGroupsRequest) GetQueue() string {
@@ -3494,7 +3556,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3568,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3581,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -3544,7 +3606,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3556,7 +3618,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3569,7 +3631,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteGroupRequest) GetQueue() string {
@@ -3608,7 +3670,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3682,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3695,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
 }
 
 type ResetGroupRequest struct {
@@ -3649,7 +3711,7 @@ type ResetGroupRequest struct {
 
 func (x *ResetGroupRequest) Reset() {
 	*x = ResetGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3723,7 @@ func (x *ResetGroupRequest) String() string {
 func (*ResetGroupRequest) ProtoMessage() {}
 
 func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3736,7 @@ func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResetGroupRequest) GetQueue() string {
@@ -3714,7 +3776,7 @@ type ResetGroupResponse struct {
 
 func (x *ResetGroupResponse) Reset() {
 	*x = ResetGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +3788,7 @@ func (x *ResetGroupResponse) String() string {
 func (*ResetGroupResponse) ProtoMessage() {}
 
 func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +3801,7 @@ func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResetGroupResponse) GetGroup() *Group {
@@ -3762,7 +3824,7 @@ type MoveGroupRequest struct {
 
 func (x *MoveGroupRequest) Reset() {
 	*x = MoveGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +3836,7 @@ func (x *MoveGroupRequest) String() string {
 func (*MoveGroupRequest) ProtoMessage() {}
 
 func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +3849,7 @@ func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*MoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MoveGroupRequest) GetQueue() string {
@@ -3827,7 +3889,7 @@ type MoveGroupResponse struct {
 
 func (x *MoveGroupResponse) Reset() {
 	*x = MoveGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +3901,7 @@ func (x *MoveGroupResponse) String() string {
 func (*MoveGroupResponse) ProtoMessage() {}
 
 func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +3914,7 @@ func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*MoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MoveGroupResponse) GetGroup() *Group {
@@ -3898,7 +3960,7 @@ type ReceiveRequest struct {
 
 func (x *ReceiveRequest) Reset() {
 	*x = ReceiveRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3910,7 +3972,7 @@ func (x *ReceiveRequest) String() string {
 func (*ReceiveRequest) ProtoMessage() {}
 
 func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3923,7 +3985,7 @@ func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveRequest.ProtoReflect.Descriptor instead.
 func (*ReceiveRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReceiveRequest) GetQueue() string {
@@ -4028,16 +4090,19 @@ type Message struct {
 	// How often the message has been redriven.
 	Round uint32 `protobuf:"varint,12,opt,name=round,proto3" json:"round,omitempty"`
 	// Why the previous delivery failed; empty if there was none.
-	LastFailure   string `protobuf:"bytes,13,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
-	Partition     uint32 `protobuf:"varint,14,opt,name=partition,proto3" json:"partition,omitempty"`
-	Priority      uint32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastFailure string `protobuf:"bytes,13,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
+	Partition   uint32 `protobuf:"varint,14,opt,name=partition,proto3" json:"partition,omitempty"`
+	Priority    uint32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
+	// For a message with a key, the group's limit of this name; 0 for none. A worker counts its handlers that outlast
+	// their leases against the limit.
+	MaxInFlightPerKey uint32 `protobuf:"varint,16,opt,name=max_in_flight_per_key,json=maxInFlightPerKey,proto3" json:"max_in_flight_per_key,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4114,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4127,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Message) GetAddress() uint64 {
@@ -4170,6 +4235,13 @@ func (x *Message) GetPriority() uint32 {
 	return 0
 }
 
+func (x *Message) GetMaxInFlightPerKey() uint32 {
+	if x != nil {
+		return x.MaxInFlightPerKey
+	}
+	return 0
+}
+
 // PartitionHome says which host is a group's home in one partition. Host 0 means that the home is currently unknown.
 type PartitionHome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4183,7 +4255,7 @@ type PartitionHome struct {
 
 func (x *PartitionHome) Reset() {
 	*x = PartitionHome{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4195,7 +4267,7 @@ func (x *PartitionHome) String() string {
 func (*PartitionHome) ProtoMessage() {}
 
 func (x *PartitionHome) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4208,7 +4280,7 @@ func (x *PartitionHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionHome.ProtoReflect.Descriptor instead.
 func (*PartitionHome) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PartitionHome) GetPartition() uint32 {
@@ -4260,7 +4332,7 @@ type ReceiveResponse struct {
 
 func (x *ReceiveResponse) Reset() {
 	*x = ReceiveResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4272,7 +4344,7 @@ func (x *ReceiveResponse) String() string {
 func (*ReceiveResponse) ProtoMessage() {}
 
 func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4285,7 +4357,7 @@ func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveResponse.ProtoReflect.Descriptor instead.
 func (*ReceiveResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReceiveResponse) GetMessages() []*Message {
@@ -4356,7 +4428,7 @@ type ClaimIdleRequest struct {
 
 func (x *ClaimIdleRequest) Reset() {
 	*x = ClaimIdleRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4368,7 +4440,7 @@ func (x *ClaimIdleRequest) String() string {
 func (*ClaimIdleRequest) ProtoMessage() {}
 
 func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4381,7 +4453,7 @@ func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleRequest.ProtoReflect.Descriptor instead.
 func (*ClaimIdleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ClaimIdleRequest) GetQueue() string {
@@ -4461,7 +4533,7 @@ type ClaimIdleResponse struct {
 
 func (x *ClaimIdleResponse) Reset() {
 	*x = ClaimIdleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4473,7 +4545,7 @@ func (x *ClaimIdleResponse) String() string {
 func (*ClaimIdleResponse) ProtoMessage() {}
 
 func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4486,7 +4558,7 @@ func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleResponse.ProtoReflect.Descriptor instead.
 func (*ClaimIdleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClaimIdleResponse) GetMessages() []*Message {
@@ -4538,7 +4610,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4622,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4635,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AckRequest) GetQueue() string {
@@ -4643,7 +4715,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4727,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4740,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NackRequest) GetQueue() string {
@@ -4757,7 +4829,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4841,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4782,7 +4854,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReleaseRequest) GetQueue() string {
@@ -4881,7 +4953,7 @@ type RejectRequest struct {
 
 func (x *RejectRequest) Reset() {
 	*x = RejectRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +4965,7 @@ func (x *RejectRequest) String() string {
 func (*RejectRequest) ProtoMessage() {}
 
 func (x *RejectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +4978,7 @@ func (x *RejectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectRequest.ProtoReflect.Descriptor instead.
 func (*RejectRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RejectRequest) GetQueue() string {
@@ -4981,7 +5053,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4993,7 +5065,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5006,7 +5078,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExtendRequest) GetQueue() string {
@@ -5092,7 +5164,7 @@ type SettleResult struct {
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5104,7 +5176,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5117,7 +5189,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SettleResult) GetCode() uint32 {
@@ -5199,7 +5271,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5211,7 +5283,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5224,7 +5296,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SettleResponse) GetResults() []*SettleResult {
@@ -5253,7 +5325,7 @@ type PublishStreamResponse struct {
 
 func (x *PublishStreamResponse) Reset() {
 	*x = PublishStreamResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5337,7 @@ func (x *PublishStreamResponse) String() string {
 func (*PublishStreamResponse) ProtoMessage() {}
 
 func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5350,7 @@ func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishStreamResponse.ProtoReflect.Descriptor instead.
 func (*PublishStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PublishStreamResponse) GetOutcome() isPublishStreamResponse_Outcome {
@@ -5365,7 +5437,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5377,7 +5449,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5390,7 +5462,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConsumeStart) GetQueue() string {
@@ -5492,7 +5564,7 @@ type ConsumeSettle struct {
 
 func (x *ConsumeSettle) Reset() {
 	*x = ConsumeSettle{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +5576,7 @@ func (x *ConsumeSettle) String() string {
 func (*ConsumeSettle) ProtoMessage() {}
 
 func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +5589,7 @@ func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettle.ProtoReflect.Descriptor instead.
 func (*ConsumeSettle) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConsumeSettle) GetId() uint64 {
@@ -5619,7 +5691,7 @@ type ConsumeWindow struct {
 
 func (x *ConsumeWindow) Reset() {
 	*x = ConsumeWindow{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5631,7 +5703,7 @@ func (x *ConsumeWindow) String() string {
 func (*ConsumeWindow) ProtoMessage() {}
 
 func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5644,7 +5716,7 @@ func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindow.ProtoReflect.Descriptor instead.
 func (*ConsumeWindow) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConsumeWindow) GetMessages() uint32 {
@@ -5683,7 +5755,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5695,7 +5767,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5708,7 +5780,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConsumeRequest) GetRequest() isConsumeRequest_Request {
@@ -5797,7 +5869,7 @@ type ConsumeStarted struct {
 
 func (x *ConsumeStarted) Reset() {
 	*x = ConsumeStarted{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5809,7 +5881,7 @@ func (x *ConsumeStarted) String() string {
 func (*ConsumeStarted) ProtoMessage() {}
 
 func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5822,7 +5894,7 @@ func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStarted.ProtoReflect.Descriptor instead.
 func (*ConsumeStarted) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConsumeStarted) GetWindowMessages() uint32 {
@@ -5864,7 +5936,7 @@ type ConsumeMessages struct {
 
 func (x *ConsumeMessages) Reset() {
 	*x = ConsumeMessages{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5876,7 +5948,7 @@ func (x *ConsumeMessages) String() string {
 func (*ConsumeMessages) ProtoMessage() {}
 
 func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5889,7 +5961,7 @@ func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeMessages.ProtoReflect.Descriptor instead.
 func (*ConsumeMessages) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConsumeMessages) GetMessages() []*Message {
@@ -5916,7 +5988,7 @@ type ConsumeSettled struct {
 
 func (x *ConsumeSettled) Reset() {
 	*x = ConsumeSettled{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5928,7 +6000,7 @@ func (x *ConsumeSettled) String() string {
 func (*ConsumeSettled) ProtoMessage() {}
 
 func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5941,7 +6013,7 @@ func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettled.ProtoReflect.Descriptor instead.
 func (*ConsumeSettled) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConsumeSettled) GetId() uint64 {
@@ -5971,7 +6043,7 @@ type ConsumeWindowed struct {
 
 func (x *ConsumeWindowed) Reset() {
 	*x = ConsumeWindowed{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5983,7 +6055,7 @@ func (x *ConsumeWindowed) String() string {
 func (*ConsumeWindowed) ProtoMessage() {}
 
 func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5996,7 +6068,7 @@ func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindowed.ProtoReflect.Descriptor instead.
 func (*ConsumeWindowed) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConsumeWindowed) GetId() uint64 {
@@ -6029,7 +6101,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +6113,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +6126,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ConsumeResponse) GetResponse() isConsumeResponse_Response {
@@ -6170,7 +6242,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6254,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6267,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeadLetter) GetAddress() uint64 {
@@ -6309,7 +6381,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6321,7 +6393,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6334,7 +6406,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListDeadLettersRequest) GetQueue() string {
@@ -6406,7 +6478,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6418,7 +6490,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6431,7 +6503,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -6481,7 +6553,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6493,7 +6565,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6506,7 +6578,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RedriveDeadLettersRequest) GetQueue() string {
@@ -6602,7 +6674,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6614,7 +6686,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6627,7 +6699,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -6686,7 +6758,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6698,7 +6770,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6711,7 +6783,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *PurgeDeadLettersRequest) GetQueue() string {
@@ -6797,7 +6869,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6809,7 +6881,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6822,7 +6894,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PurgeDeadLettersResponse) GetPurged() uint64 {
@@ -6899,7 +6971,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6911,7 +6983,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6924,7 +6996,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Host) GetId() uint64 {
@@ -7072,7 +7144,7 @@ type PeerRelay struct {
 
 func (x *PeerRelay) Reset() {
 	*x = PeerRelay{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7084,7 +7156,7 @@ func (x *PeerRelay) String() string {
 func (*PeerRelay) ProtoMessage() {}
 
 func (x *PeerRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7097,7 +7169,7 @@ func (x *PeerRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRelay.ProtoReflect.Descriptor instead.
 func (*PeerRelay) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PeerRelay) GetFromHost() uint64 {
@@ -7122,7 +7194,7 @@ type FleetStatusRequest struct {
 
 func (x *FleetStatusRequest) Reset() {
 	*x = FleetStatusRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7134,7 +7206,7 @@ func (x *FleetStatusRequest) String() string {
 func (*FleetStatusRequest) ProtoMessage() {}
 
 func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7147,7 +7219,7 @@ func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusRequest.ProtoReflect.Descriptor instead.
 func (*FleetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
 }
 
 type FleetStatusResponse struct {
@@ -7173,7 +7245,7 @@ type FleetStatusResponse struct {
 
 func (x *FleetStatusResponse) Reset() {
 	*x = FleetStatusResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7185,7 +7257,7 @@ func (x *FleetStatusResponse) String() string {
 func (*FleetStatusResponse) ProtoMessage() {}
 
 func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7198,7 +7270,7 @@ func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusResponse.ProtoReflect.Descriptor instead.
 func (*FleetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FleetStatusResponse) GetFleetId() string {
@@ -7292,7 +7364,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7304,7 +7376,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7317,7 +7389,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *OpenFiles) GetLimit() uint64 {
@@ -7358,7 +7430,7 @@ type ShardDigestRequest struct {
 
 func (x *ShardDigestRequest) Reset() {
 	*x = ShardDigestRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7370,7 +7442,7 @@ func (x *ShardDigestRequest) String() string {
 func (*ShardDigestRequest) ProtoMessage() {}
 
 func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7383,7 +7455,7 @@ func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestRequest.ProtoReflect.Descriptor instead.
 func (*ShardDigestRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ShardDigestRequest) GetQueue() string {
@@ -7414,7 +7486,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7426,7 +7498,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7439,7 +7511,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReplicaDigest) GetReplicaId() uint64 {
@@ -7487,7 +7559,7 @@ type ShardDigestResponse struct {
 
 func (x *ShardDigestResponse) Reset() {
 	*x = ShardDigestResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7499,7 +7571,7 @@ func (x *ShardDigestResponse) String() string {
 func (*ShardDigestResponse) ProtoMessage() {}
 
 func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7512,7 +7584,7 @@ func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestResponse.ProtoReflect.Descriptor instead.
 func (*ShardDigestResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ShardDigestResponse) GetShard() uint64 {
@@ -7543,7 +7615,7 @@ type BenchProposeRequest struct {
 
 func (x *BenchProposeRequest) Reset() {
 	*x = BenchProposeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7555,7 +7627,7 @@ func (x *BenchProposeRequest) String() string {
 func (*BenchProposeRequest) ProtoMessage() {}
 
 func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7568,7 +7640,7 @@ func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeRequest.ProtoReflect.Descriptor instead.
 func (*BenchProposeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *BenchProposeRequest) GetQueue() string {
@@ -7619,7 +7691,7 @@ type BenchProposeResponse struct {
 
 func (x *BenchProposeResponse) Reset() {
 	*x = BenchProposeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7631,7 +7703,7 @@ func (x *BenchProposeResponse) String() string {
 func (*BenchProposeResponse) ProtoMessage() {}
 
 func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7644,7 +7716,7 @@ func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeResponse.ProtoReflect.Descriptor instead.
 func (*BenchProposeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *BenchProposeResponse) GetCommands() uint64 {
@@ -7699,7 +7771,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7711,7 +7783,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7724,7 +7796,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PurgeQueueRequest) GetQueue() string {
@@ -7776,7 +7848,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7788,7 +7860,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7801,7 +7873,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -7839,7 +7911,7 @@ type ConfigureQueueRequest struct {
 
 func (x *ConfigureQueueRequest) Reset() {
 	*x = ConfigureQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7851,7 +7923,7 @@ func (x *ConfigureQueueRequest) String() string {
 func (*ConfigureQueueRequest) ProtoMessage() {}
 
 func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7864,7 +7936,7 @@ func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ConfigureQueueRequest) GetQueue() string {
@@ -7899,7 +7971,7 @@ type QueueLabels struct {
 
 func (x *QueueLabels) Reset() {
 	*x = QueueLabels{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7911,7 +7983,7 @@ func (x *QueueLabels) String() string {
 func (*QueueLabels) ProtoMessage() {}
 
 func (x *QueueLabels) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7924,7 +7996,7 @@ func (x *QueueLabels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLabels.ProtoReflect.Descriptor instead.
 func (*QueueLabels) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *QueueLabels) GetLabels() map[string]string {
@@ -7950,7 +8022,7 @@ type ConfigureQueueResponse struct {
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7962,7 +8034,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7975,7 +8047,7 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
@@ -7998,7 +8070,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8010,7 +8082,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8023,7 +8095,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -8056,7 +8128,7 @@ type GrowQueueResponse struct {
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8068,7 +8140,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8081,7 +8153,7 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
@@ -8101,7 +8173,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8113,7 +8185,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8126,7 +8198,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -8145,7 +8217,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8157,7 +8229,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8170,7 +8242,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -8206,7 +8278,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8218,7 +8290,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8231,7 +8303,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Growth) GetQueue() string {
@@ -8313,7 +8385,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8325,7 +8397,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8338,7 +8410,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -8357,7 +8429,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8369,7 +8441,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8382,7 +8454,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -8401,7 +8473,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8413,7 +8485,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8426,7 +8498,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -8445,7 +8517,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8457,7 +8529,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8470,7 +8542,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -8497,7 +8569,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8509,7 +8581,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8522,7 +8594,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -8569,7 +8641,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8653,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +8666,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -8616,7 +8688,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8628,7 +8700,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8641,7 +8713,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -8674,7 +8746,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8686,7 +8758,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8699,7 +8771,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -8721,7 +8793,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8733,7 +8805,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8746,7 +8818,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -8779,7 +8851,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8791,7 +8863,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8804,7 +8876,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -8828,7 +8900,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8840,7 +8912,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8853,7 +8925,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -8898,7 +8970,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8910,7 +8982,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8923,7 +8995,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -8975,7 +9047,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8987,7 +9059,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9000,7 +9072,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Consumer) GetName() string {
@@ -9046,7 +9118,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9058,7 +9130,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9071,7 +9143,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -9140,7 +9212,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9152,7 +9224,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9165,7 +9237,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -9257,7 +9329,7 @@ type ExplainGroupResponse struct {
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9269,7 +9341,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9282,7 +9354,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -9486,7 +9558,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9498,7 +9570,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9511,7 +9583,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -9554,7 +9626,7 @@ type DelayedMessage struct {
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9566,7 +9638,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9579,7 +9651,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -9663,7 +9735,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9675,7 +9747,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9688,7 +9760,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -9749,7 +9821,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9761,7 +9833,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9774,7 +9846,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -9819,7 +9891,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9831,7 +9903,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9844,7 +9916,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -9890,7 +9962,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9902,7 +9974,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9915,7 +9987,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -9964,7 +10036,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9976,7 +10048,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9989,7 +10061,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -10029,7 +10101,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10041,7 +10113,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10054,7 +10126,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -10138,7 +10210,7 @@ type BrowsedMessage struct {
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10150,7 +10222,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10163,7 +10235,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -10272,7 +10344,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10284,7 +10356,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10297,7 +10369,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -10339,7 +10411,7 @@ type FilterCount struct {
 
 func (x *FilterCount) Reset() {
 	*x = FilterCount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10351,7 +10423,7 @@ func (x *FilterCount) String() string {
 func (*FilterCount) ProtoMessage() {}
 
 func (x *FilterCount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10364,7 +10436,7 @@ func (x *FilterCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterCount.ProtoReflect.Descriptor instead.
 func (*FilterCount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FilterCount) GetCompared() uint64 {
@@ -10394,7 +10466,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10406,7 +10478,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10419,7 +10491,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -10468,7 +10540,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10480,7 +10552,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10493,7 +10565,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -10602,7 +10674,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03api\x18\x04 \x01(\tR\x03api\"\x8a\x04\n" +
+	"\x03api\x18\x04 \x01(\tR\x03api\"\xd2\x04\n" +
 	"\tPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12-\n" +
@@ -10623,7 +10695,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x10unmatched_lately\x18\r \x01(\bR\x0funmatchedLately\x12%\n" +
 	"\x0eschedule_fault\x18\x0e \x01(\tR\rscheduleFault\x12%\n" +
 	"\x0eunmatched_kept\x18\x14 \x01(\x04R\runmatchedKept\x12$\n" +
-	"\x0eclock_ahead_ms\x18\x0f \x01(\x04R\fclockAheadMs\"\x87\x05\n" +
+	"\x0eclock_ahead_ms\x18\x0f \x01(\x04R\fclockAheadMs\x12F\n" +
+	"\x11schedule_warnings\x18\x15 \x03(\v2\x19.tierq.v1.ScheduleWarningR\x10scheduleWarnings\"=\n" +
+	"\x0fScheduleWarning\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"\x87\x05\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +
@@ -10913,7 +10989,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\xcd\x03\n" +
+	"_partition\"\xff\x03\n" +
 	"\aMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\tR\areceipt\x12\x12\n" +
@@ -10931,7 +11007,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x05round\x18\f \x01(\rR\x05round\x12!\n" +
 	"\flast_failure\x18\r \x01(\tR\vlastFailure\x12\x1c\n" +
 	"\tpartition\x18\x0e \x01(\rR\tpartition\x12\x1a\n" +
-	"\bpriority\x18\x0f \x01(\rR\bpriority\"i\n" +
+	"\bpriority\x18\x0f \x01(\rR\bpriority\x120\n" +
+	"\x15max_in_flight_per_key\x18\x10 \x01(\rR\x11maxInFlightPerKey\"i\n" +
 	"\rPartitionHome\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x10\n" +
@@ -11598,7 +11675,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -11611,124 +11688,125 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*CreateQueueResponse)(nil),        // 8: tierq.v1.CreateQueueResponse
 	(*Replica)(nil),                    // 9: tierq.v1.Replica
 	(*Partition)(nil),                  // 10: tierq.v1.Partition
-	(*Queue)(nil),                      // 11: tierq.v1.Queue
-	(*ListQueuesRequest)(nil),          // 12: tierq.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 13: tierq.v1.ListQueuesResponse
-	(*DescribeQueueRequest)(nil),       // 14: tierq.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 15: tierq.v1.DescribeQueueResponse
-	(*LocateQueueRequest)(nil),         // 16: tierq.v1.LocateQueueRequest
-	(*LocateQueueResponse)(nil),        // 17: tierq.v1.LocateQueueResponse
-	(*DeleteQueueRequest)(nil),         // 18: tierq.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),        // 19: tierq.v1.DeleteQueueResponse
-	(*Header)(nil),                     // 20: tierq.v1.Header
-	(*OutMessage)(nil),                 // 21: tierq.v1.OutMessage
-	(*PublishRequest)(nil),             // 22: tierq.v1.PublishRequest
-	(*PublishResult)(nil),              // 23: tierq.v1.PublishResult
-	(*PublishedPart)(nil),              // 24: tierq.v1.PublishedPart
-	(*PublishResponse)(nil),            // 25: tierq.v1.PublishResponse
-	(*GroupConfig)(nil),                // 26: tierq.v1.GroupConfig
-	(*Filter)(nil),                     // 27: tierq.v1.Filter
-	(*FilterClause)(nil),               // 28: tierq.v1.FilterClause
-	(*FilterTerm)(nil),                 // 29: tierq.v1.FilterTerm
-	(*Limits)(nil),                     // 30: tierq.v1.Limits
-	(*Rate)(nil),                       // 31: tierq.v1.Rate
-	(*Group)(nil),                      // 32: tierq.v1.Group
-	(*GroupAccount)(nil),               // 33: tierq.v1.GroupAccount
-	(*ParkedExport)(nil),               // 34: tierq.v1.ParkedExport
-	(*Start)(nil),                      // 35: tierq.v1.Start
-	(*CreateGroupRequest)(nil),         // 36: tierq.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),        // 37: tierq.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),          // 38: tierq.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),         // 39: tierq.v1.ListGroupsResponse
-	(*DeleteGroupRequest)(nil),         // 40: tierq.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),        // 41: tierq.v1.DeleteGroupResponse
-	(*ResetGroupRequest)(nil),          // 42: tierq.v1.ResetGroupRequest
-	(*ResetGroupResponse)(nil),         // 43: tierq.v1.ResetGroupResponse
-	(*MoveGroupRequest)(nil),           // 44: tierq.v1.MoveGroupRequest
-	(*MoveGroupResponse)(nil),          // 45: tierq.v1.MoveGroupResponse
-	(*ReceiveRequest)(nil),             // 46: tierq.v1.ReceiveRequest
-	(*Message)(nil),                    // 47: tierq.v1.Message
-	(*PartitionHome)(nil),              // 48: tierq.v1.PartitionHome
-	(*ReceiveResponse)(nil),            // 49: tierq.v1.ReceiveResponse
-	(*ClaimIdleRequest)(nil),           // 50: tierq.v1.ClaimIdleRequest
-	(*ClaimIdleResponse)(nil),          // 51: tierq.v1.ClaimIdleResponse
-	(*AckRequest)(nil),                 // 52: tierq.v1.AckRequest
-	(*NackRequest)(nil),                // 53: tierq.v1.NackRequest
-	(*ReleaseRequest)(nil),             // 54: tierq.v1.ReleaseRequest
-	(*RejectRequest)(nil),              // 55: tierq.v1.RejectRequest
-	(*ExtendRequest)(nil),              // 56: tierq.v1.ExtendRequest
-	(*SettleResult)(nil),               // 57: tierq.v1.SettleResult
-	(*SettleResponse)(nil),             // 58: tierq.v1.SettleResponse
-	(*PublishStreamResponse)(nil),      // 59: tierq.v1.PublishStreamResponse
-	(*ConsumeStart)(nil),               // 60: tierq.v1.ConsumeStart
-	(*ConsumeSettle)(nil),              // 61: tierq.v1.ConsumeSettle
-	(*ConsumeWindow)(nil),              // 62: tierq.v1.ConsumeWindow
-	(*ConsumeRequest)(nil),             // 63: tierq.v1.ConsumeRequest
-	(*ConsumeStarted)(nil),             // 64: tierq.v1.ConsumeStarted
-	(*ConsumeMessages)(nil),            // 65: tierq.v1.ConsumeMessages
-	(*ConsumeSettled)(nil),             // 66: tierq.v1.ConsumeSettled
-	(*ConsumeWindowed)(nil),            // 67: tierq.v1.ConsumeWindowed
-	(*ConsumeResponse)(nil),            // 68: tierq.v1.ConsumeResponse
-	(*DeadLetter)(nil),                 // 69: tierq.v1.DeadLetter
-	(*ListDeadLettersRequest)(nil),     // 70: tierq.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 71: tierq.v1.ListDeadLettersResponse
-	(*RedriveDeadLettersRequest)(nil),  // 72: tierq.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 73: tierq.v1.RedriveDeadLettersResponse
-	(*PurgeDeadLettersRequest)(nil),    // 74: tierq.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 75: tierq.v1.PurgeDeadLettersResponse
-	(*Host)(nil),                       // 76: tierq.v1.Host
-	(*PeerRelay)(nil),                  // 77: tierq.v1.PeerRelay
-	(*FleetStatusRequest)(nil),         // 78: tierq.v1.FleetStatusRequest
-	(*FleetStatusResponse)(nil),        // 79: tierq.v1.FleetStatusResponse
-	(*OpenFiles)(nil),                  // 80: tierq.v1.OpenFiles
-	(*ShardDigestRequest)(nil),         // 81: tierq.v1.ShardDigestRequest
-	(*ReplicaDigest)(nil),              // 82: tierq.v1.ReplicaDigest
-	(*ShardDigestResponse)(nil),        // 83: tierq.v1.ShardDigestResponse
-	(*BenchProposeRequest)(nil),        // 84: tierq.v1.BenchProposeRequest
-	(*BenchProposeResponse)(nil),       // 85: tierq.v1.BenchProposeResponse
-	(*PurgeQueueRequest)(nil),          // 86: tierq.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 87: tierq.v1.PurgeQueueResponse
-	(*ConfigureQueueRequest)(nil),      // 88: tierq.v1.ConfigureQueueRequest
-	(*QueueLabels)(nil),                // 89: tierq.v1.QueueLabels
-	(*ConfigureQueueResponse)(nil),     // 90: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 91: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 92: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 93: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 94: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 95: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 96: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 97: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 98: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 99: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 100: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 101: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 102: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 103: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 104: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 105: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 106: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 107: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 108: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 109: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 110: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 111: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 112: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 113: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 114: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 115: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 116: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 117: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 118: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 119: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 120: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 121: tierq.v1.BrowseResponse
-	(*FilterCount)(nil),                // 122: tierq.v1.FilterCount
-	(*LookupPublishRequest)(nil),       // 123: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 124: tierq.v1.LookupPublishResponse
-	nil,                                // 125: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 126: tierq.v1.Queue.LabelsEntry
-	nil,                                // 127: tierq.v1.GroupAccount.ByPriorityEntry
-	nil,                                // 128: tierq.v1.QueueLabels.LabelsEntry
+	(*ScheduleWarning)(nil),            // 11: tierq.v1.ScheduleWarning
+	(*Queue)(nil),                      // 12: tierq.v1.Queue
+	(*ListQueuesRequest)(nil),          // 13: tierq.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 14: tierq.v1.ListQueuesResponse
+	(*DescribeQueueRequest)(nil),       // 15: tierq.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 16: tierq.v1.DescribeQueueResponse
+	(*LocateQueueRequest)(nil),         // 17: tierq.v1.LocateQueueRequest
+	(*LocateQueueResponse)(nil),        // 18: tierq.v1.LocateQueueResponse
+	(*DeleteQueueRequest)(nil),         // 19: tierq.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),        // 20: tierq.v1.DeleteQueueResponse
+	(*Header)(nil),                     // 21: tierq.v1.Header
+	(*OutMessage)(nil),                 // 22: tierq.v1.OutMessage
+	(*PublishRequest)(nil),             // 23: tierq.v1.PublishRequest
+	(*PublishResult)(nil),              // 24: tierq.v1.PublishResult
+	(*PublishedPart)(nil),              // 25: tierq.v1.PublishedPart
+	(*PublishResponse)(nil),            // 26: tierq.v1.PublishResponse
+	(*GroupConfig)(nil),                // 27: tierq.v1.GroupConfig
+	(*Filter)(nil),                     // 28: tierq.v1.Filter
+	(*FilterClause)(nil),               // 29: tierq.v1.FilterClause
+	(*FilterTerm)(nil),                 // 30: tierq.v1.FilterTerm
+	(*Limits)(nil),                     // 31: tierq.v1.Limits
+	(*Rate)(nil),                       // 32: tierq.v1.Rate
+	(*Group)(nil),                      // 33: tierq.v1.Group
+	(*GroupAccount)(nil),               // 34: tierq.v1.GroupAccount
+	(*ParkedExport)(nil),               // 35: tierq.v1.ParkedExport
+	(*Start)(nil),                      // 36: tierq.v1.Start
+	(*CreateGroupRequest)(nil),         // 37: tierq.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),        // 38: tierq.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),          // 39: tierq.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),         // 40: tierq.v1.ListGroupsResponse
+	(*DeleteGroupRequest)(nil),         // 41: tierq.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),        // 42: tierq.v1.DeleteGroupResponse
+	(*ResetGroupRequest)(nil),          // 43: tierq.v1.ResetGroupRequest
+	(*ResetGroupResponse)(nil),         // 44: tierq.v1.ResetGroupResponse
+	(*MoveGroupRequest)(nil),           // 45: tierq.v1.MoveGroupRequest
+	(*MoveGroupResponse)(nil),          // 46: tierq.v1.MoveGroupResponse
+	(*ReceiveRequest)(nil),             // 47: tierq.v1.ReceiveRequest
+	(*Message)(nil),                    // 48: tierq.v1.Message
+	(*PartitionHome)(nil),              // 49: tierq.v1.PartitionHome
+	(*ReceiveResponse)(nil),            // 50: tierq.v1.ReceiveResponse
+	(*ClaimIdleRequest)(nil),           // 51: tierq.v1.ClaimIdleRequest
+	(*ClaimIdleResponse)(nil),          // 52: tierq.v1.ClaimIdleResponse
+	(*AckRequest)(nil),                 // 53: tierq.v1.AckRequest
+	(*NackRequest)(nil),                // 54: tierq.v1.NackRequest
+	(*ReleaseRequest)(nil),             // 55: tierq.v1.ReleaseRequest
+	(*RejectRequest)(nil),              // 56: tierq.v1.RejectRequest
+	(*ExtendRequest)(nil),              // 57: tierq.v1.ExtendRequest
+	(*SettleResult)(nil),               // 58: tierq.v1.SettleResult
+	(*SettleResponse)(nil),             // 59: tierq.v1.SettleResponse
+	(*PublishStreamResponse)(nil),      // 60: tierq.v1.PublishStreamResponse
+	(*ConsumeStart)(nil),               // 61: tierq.v1.ConsumeStart
+	(*ConsumeSettle)(nil),              // 62: tierq.v1.ConsumeSettle
+	(*ConsumeWindow)(nil),              // 63: tierq.v1.ConsumeWindow
+	(*ConsumeRequest)(nil),             // 64: tierq.v1.ConsumeRequest
+	(*ConsumeStarted)(nil),             // 65: tierq.v1.ConsumeStarted
+	(*ConsumeMessages)(nil),            // 66: tierq.v1.ConsumeMessages
+	(*ConsumeSettled)(nil),             // 67: tierq.v1.ConsumeSettled
+	(*ConsumeWindowed)(nil),            // 68: tierq.v1.ConsumeWindowed
+	(*ConsumeResponse)(nil),            // 69: tierq.v1.ConsumeResponse
+	(*DeadLetter)(nil),                 // 70: tierq.v1.DeadLetter
+	(*ListDeadLettersRequest)(nil),     // 71: tierq.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 72: tierq.v1.ListDeadLettersResponse
+	(*RedriveDeadLettersRequest)(nil),  // 73: tierq.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 74: tierq.v1.RedriveDeadLettersResponse
+	(*PurgeDeadLettersRequest)(nil),    // 75: tierq.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 76: tierq.v1.PurgeDeadLettersResponse
+	(*Host)(nil),                       // 77: tierq.v1.Host
+	(*PeerRelay)(nil),                  // 78: tierq.v1.PeerRelay
+	(*FleetStatusRequest)(nil),         // 79: tierq.v1.FleetStatusRequest
+	(*FleetStatusResponse)(nil),        // 80: tierq.v1.FleetStatusResponse
+	(*OpenFiles)(nil),                  // 81: tierq.v1.OpenFiles
+	(*ShardDigestRequest)(nil),         // 82: tierq.v1.ShardDigestRequest
+	(*ReplicaDigest)(nil),              // 83: tierq.v1.ReplicaDigest
+	(*ShardDigestResponse)(nil),        // 84: tierq.v1.ShardDigestResponse
+	(*BenchProposeRequest)(nil),        // 85: tierq.v1.BenchProposeRequest
+	(*BenchProposeResponse)(nil),       // 86: tierq.v1.BenchProposeResponse
+	(*PurgeQueueRequest)(nil),          // 87: tierq.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 88: tierq.v1.PurgeQueueResponse
+	(*ConfigureQueueRequest)(nil),      // 89: tierq.v1.ConfigureQueueRequest
+	(*QueueLabels)(nil),                // 90: tierq.v1.QueueLabels
+	(*ConfigureQueueResponse)(nil),     // 91: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 92: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 93: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 94: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 95: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 96: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 97: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 98: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 99: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 100: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 101: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 102: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 103: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 104: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 105: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 106: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 107: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 108: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 109: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 110: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 111: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 112: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 113: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 114: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 115: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 116: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 117: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 118: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 119: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 120: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 121: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 122: tierq.v1.BrowseResponse
+	(*FilterCount)(nil),                // 123: tierq.v1.FilterCount
+	(*LookupPublishRequest)(nil),       // 124: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 125: tierq.v1.LookupPublishResponse
+	nil,                                // 126: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 127: tierq.v1.Queue.LabelsEntry
+	nil,                                // 128: tierq.v1.GroupAccount.ByPriorityEntry
+	nil,                                // 129: tierq.v1.QueueLabels.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -11737,177 +11815,178 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	125, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
-	11,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
+	126, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	12,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
-	6,   // 9: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
-	10,  // 10: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
-	32,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	126, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
-	11,  // 13: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
-	11,  // 14: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
-	1,   // 15: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
-	10,  // 16: tierq.v1.LocateQueueResponse.partitions:type_name -> tierq.v1.Partition
-	20,  // 17: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
-	21,  // 18: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
-	0,   // 19: tierq.v1.PublishResult.effect:type_name -> tierq.v1.Effect
-	23,  // 20: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
-	24,  // 21: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
-	30,  // 22: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
-	27,  // 23: tierq.v1.GroupConfig.filter:type_name -> tierq.v1.Filter
-	28,  // 24: tierq.v1.Filter.clauses:type_name -> tierq.v1.FilterClause
-	29,  // 25: tierq.v1.FilterClause.terms:type_name -> tierq.v1.FilterTerm
-	31,  // 26: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
-	31,  // 27: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
-	26,  // 28: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
-	32,  // 29: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	34,  // 30: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	33,  // 31: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
-	127, // 32: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
-	26,  // 33: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	35,  // 34: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	32,  // 35: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 36: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	35,  // 37: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	32,  // 38: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 39: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	20,  // 40: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	47,  // 41: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	48,  // 42: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	5,   // 43: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
-	47,  // 44: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 45: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	57,  // 46: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	25,  // 47: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 48: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	60,  // 49: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	61,  // 50: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	62,  // 51: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	47,  // 52: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	57,  // 53: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	64,  // 54: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	65,  // 55: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	66,  // 56: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	67,  // 57: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	20,  // 58: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	69,  // 59: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	77,  // 60: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
-	76,  // 61: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	80,  // 62: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	82,  // 63: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 64: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	89,  // 65: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	128, // 66: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	11,  // 67: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 68: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	95,  // 69: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 70: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 71: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 72: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	32,  // 73: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 74: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 75: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	107, // 76: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	108, // 77: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	111, // 78: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	33,  // 79: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	20,  // 80: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	112, // 81: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	113, // 82: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	112, // 83: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	27,  // 84: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
-	20,  // 85: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	120, // 86: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	122, // 87: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
-	7,   // 88: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 89: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 90: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 91: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 92: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 93: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	36,  // 94: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	38,  // 95: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	40,  // 96: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	42,  // 97: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	44,  // 98: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	46,  // 99: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	52,  // 100: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	53,  // 101: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	54,  // 102: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	55,  // 103: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	56,  // 104: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	50,  // 105: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	70,  // 106: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	72,  // 107: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	74,  // 108: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 109: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	63,  // 110: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	78,  // 111: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	81,  // 112: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	84,  // 113: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	86,  // 114: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	88,  // 115: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	91,  // 116: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	93,  // 117: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	96,  // 118: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	98,  // 119: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	100, // 120: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	102, // 121: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	104, // 122: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	106, // 123: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	110, // 124: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	114, // 125: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	116, // 126: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	117, // 127: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	119, // 128: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	123, // 129: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 130: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 131: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 132: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 133: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 134: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 135: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	37,  // 136: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	39,  // 137: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	41,  // 138: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	43,  // 139: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	45,  // 140: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	49,  // 141: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	58,  // 142: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	58,  // 143: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	58,  // 144: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	58,  // 145: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	58,  // 146: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	51,  // 147: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	71,  // 148: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	73,  // 149: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	75,  // 150: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	59,  // 151: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	68,  // 152: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	79,  // 153: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	83,  // 154: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	85,  // 155: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	87,  // 156: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	90,  // 157: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	92,  // 158: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	94,  // 159: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	97,  // 160: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	99,  // 161: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	101, // 162: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	103, // 163: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	105, // 164: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	109, // 165: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	111, // 166: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	115, // 167: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	118, // 168: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	118, // 169: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	121, // 170: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	124, // 171: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	130, // [130:172] is the sub-list for method output_type
-	88,  // [88:130] is the sub-list for method input_type
-	88,  // [88:88] is the sub-list for extension type_name
-	88,  // [88:88] is the sub-list for extension extendee
-	0,   // [0:88] is the sub-list for field type_name
+	11,  // 9: tierq.v1.Partition.schedule_warnings:type_name -> tierq.v1.ScheduleWarning
+	6,   // 10: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
+	10,  // 11: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
+	33,  // 12: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
+	127, // 13: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	12,  // 14: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
+	12,  // 15: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
+	1,   // 16: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
+	10,  // 17: tierq.v1.LocateQueueResponse.partitions:type_name -> tierq.v1.Partition
+	21,  // 18: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
+	22,  // 19: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
+	0,   // 20: tierq.v1.PublishResult.effect:type_name -> tierq.v1.Effect
+	24,  // 21: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
+	25,  // 22: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
+	31,  // 23: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
+	28,  // 24: tierq.v1.GroupConfig.filter:type_name -> tierq.v1.Filter
+	29,  // 25: tierq.v1.Filter.clauses:type_name -> tierq.v1.FilterClause
+	30,  // 26: tierq.v1.FilterClause.terms:type_name -> tierq.v1.FilterTerm
+	32,  // 27: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
+	32,  // 28: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
+	27,  // 29: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
+	33,  // 30: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
+	35,  // 31: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	34,  // 32: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
+	128, // 33: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
+	27,  // 34: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	36,  // 35: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	33,  // 36: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	33,  // 37: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	36,  // 38: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	33,  // 39: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	33,  // 40: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	21,  // 41: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	48,  // 42: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	49,  // 43: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	5,   // 44: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
+	48,  // 45: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 46: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	58,  // 47: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	26,  // 48: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 49: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	61,  // 50: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	62,  // 51: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	63,  // 52: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	48,  // 53: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	58,  // 54: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	65,  // 55: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	66,  // 56: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	67,  // 57: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	68,  // 58: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	21,  // 59: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	70,  // 60: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	78,  // 61: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
+	77,  // 62: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	81,  // 63: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	83,  // 64: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 65: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	90,  // 66: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	129, // 67: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	12,  // 68: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	12,  // 69: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	96,  // 70: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	12,  // 71: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	12,  // 72: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	27,  // 73: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	33,  // 74: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	33,  // 75: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	33,  // 76: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	108, // 77: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	109, // 78: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	112, // 79: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	34,  // 80: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	21,  // 81: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	113, // 82: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	114, // 83: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	113, // 84: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	28,  // 85: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
+	21,  // 86: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	121, // 87: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	123, // 88: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
+	7,   // 89: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	13,  // 90: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	15,  // 91: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	19,  // 92: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	17,  // 93: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	23,  // 94: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	37,  // 95: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	39,  // 96: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	41,  // 97: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	43,  // 98: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	45,  // 99: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	47,  // 100: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	53,  // 101: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	54,  // 102: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	55,  // 103: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	56,  // 104: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	57,  // 105: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	51,  // 106: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	71,  // 107: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	73,  // 108: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	75,  // 109: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	23,  // 110: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	64,  // 111: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	79,  // 112: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	82,  // 113: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	85,  // 114: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	87,  // 115: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	89,  // 116: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	92,  // 117: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	94,  // 118: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	97,  // 119: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	99,  // 120: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	101, // 121: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	103, // 122: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	105, // 123: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	107, // 124: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	111, // 125: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	115, // 126: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	117, // 127: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	118, // 128: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	120, // 129: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	124, // 130: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 131: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	14,  // 132: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	16,  // 133: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	20,  // 134: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	18,  // 135: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	26,  // 136: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	38,  // 137: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	40,  // 138: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	42,  // 139: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	44,  // 140: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	46,  // 141: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	50,  // 142: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	59,  // 143: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	59,  // 144: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	59,  // 145: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	59,  // 146: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	59,  // 147: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	52,  // 148: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	72,  // 149: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	74,  // 150: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	76,  // 151: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	60,  // 152: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	69,  // 153: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	80,  // 154: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	84,  // 155: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	86,  // 156: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	88,  // 157: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	91,  // 158: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	93,  // 159: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	95,  // 160: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	98,  // 161: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	100, // 162: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	102, // 163: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	104, // 164: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	106, // 165: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	110, // 166: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	112, // 167: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	116, // 168: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	119, // 169: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	119, // 170: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	122, // 171: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	125, // 172: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	131, // [131:173] is the sub-list for method output_type
+	89,  // [89:131] is the sub-list for method input_type
+	89,  // [89:89] is the sub-list for extension type_name
+	89,  // [89:89] is the sub-list for extension extendee
+	0,   // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -11915,60 +11994,60 @@ func file_tierq_v1_tierq_proto_init() {
 	if File_tierq_v1_tierq_proto != nil {
 		return
 	}
-	file_tierq_v1_tierq_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[17].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[31].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[33].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[35].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[37].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[39].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[41].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[45].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[47].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[10].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[18].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[32].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[34].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[36].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[38].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[40].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[42].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[46].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[48].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[49].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[50].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[51].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[54].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[52].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[55].OneofWrappers = []any{
 		(*PublishStreamResponse_Published)(nil),
 		(*PublishStreamResponse_Refused)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[55].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[56].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[58].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[57].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[59].OneofWrappers = []any{
 		(*ConsumeRequest_Start)(nil),
 		(*ConsumeRequest_Settle)(nil),
 		(*ConsumeRequest_Drain)(nil),
 		(*ConsumeRequest_Window)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[63].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[64].OneofWrappers = []any{
 		(*ConsumeResponse_Started)(nil),
 		(*ConsumeResponse_Messages)(nil),
 		(*ConsumeResponse_Settled)(nil),
 		(*ConsumeResponse_Windowed)(nil),
 		(*ConsumeResponse_Partitions)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[65].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[67].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[69].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[81].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[95].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[97].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[99].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[101].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[105].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[109].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[111].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[66].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[68].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[70].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[82].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[96].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[98].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[100].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[102].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[106].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[110].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[112].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[114].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[118].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[113].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[115].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[119].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   124,
+			NumMessages:   125,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

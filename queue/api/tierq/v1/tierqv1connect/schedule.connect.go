@@ -67,7 +67,8 @@ type ScheduleServiceClient interface {
 	// ResumeSchedule restarts a paused schedule from now. The call also resets a schedule that is ahead (see
 	// Schedule.ahead).
 	ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error)
-	// RunSchedule publishes the schedule's message once, now, also during a pause. The schedule itself does not change.
+	// RunSchedule publishes the schedule's message once, now, also during a pause or beside an unfinished run.
+	// The schedule's times do not change, but skip_if_pending waits for the message.
 	RunSchedule(context.Context, *connect.Request[v1.RunScheduleRequest]) (*connect.Response[v1.RunScheduleResponse], error)
 }
 
@@ -175,7 +176,8 @@ type ScheduleServiceHandler interface {
 	// ResumeSchedule restarts a paused schedule from now. The call also resets a schedule that is ahead (see
 	// Schedule.ahead).
 	ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error)
-	// RunSchedule publishes the schedule's message once, now, also during a pause. The schedule itself does not change.
+	// RunSchedule publishes the schedule's message once, now, also during a pause or beside an unfinished run.
+	// The schedule's times do not change, but skip_if_pending waits for the message.
 	RunSchedule(context.Context, *connect.Request[v1.RunScheduleRequest]) (*connect.Response[v1.RunScheduleResponse], error)
 }
 

@@ -23,9 +23,10 @@ function When({schedule: {spec}}: Scheduled) {
   return <><code><UserText text={spec.cron}/></code><Unit>{spec.zone || 'UTC'}</Unit></>;
 }
 
-function State({schedule: {spec, ahead, refusal}}: Scheduled) {
+function State({schedule: {spec, ahead, refusal, skipping}}: Scheduled) {
   if (spec?.paused) return <Warn>paused</Warn>;
   if (ahead) return <Bad>stopped by a wrong clock: resume it</Bad>;
+  if (skipping) return <Warn>skipping: waits for {skipping.groups.join(', ') || 'a first group'}</Warn>;
   if (!refusal) return <>active</>;
   if (refusal.sinceUnixMs > 0) return <Bad>publish refused: <Prose text={refusal.text}/></Bad>;
   return <>active<small class="line">A run was refused at <Time at={refusal.unixMs}/>: {refusal.name}</small></>;
