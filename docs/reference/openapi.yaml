@@ -344,6 +344,7 @@ components:
         lease_ms: {type: integer}
         published: {type: string, format: date-time}
         last_failure: {type: string, description: Why the previous delivery failed.}
+        max_in_flight_per_key: {type: integer, description: The group's limit for the message's key.}
         priority: {type: integer, description: Absent for 0.}
         first_delivered: {type: string, format: date-time, description: As far as the group's home knows.}
         round: {type: integer, description: How often the message has been redriven. Absent for 0.}

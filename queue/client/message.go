@@ -87,6 +87,8 @@ type Delivery struct {
 	// Queue and Group are the names under which the message was received. The default group is "$default".
 	Queue, Group string
 	Priority     uint8
+	// MaxInFlightPerKey is the group's limit, if the message has a key; 0 for none.
+	MaxInFlightPerKey uint32
 }
 
 func (m *Message) check() *code.Error {
@@ -182,6 +184,7 @@ func deliveryOf(queue, group string, m *tierqv1.Message) *Delivery {
 		Attempt: m.Attempt, Published: time.UnixMilli(int64(m.PublishedUnixMs)),
 		Lease: time.Duration(m.LeaseMs) * time.Millisecond, Producer: m.ProducerId, Seq: m.Seq, LastFailure: m.LastFailure, Round: m.Round,
 		Queue: queue, Group: cmp.Or(group, defaultGroup), Priority: uint8(m.Priority),
+		MaxInFlightPerKey: m.MaxInFlightPerKey,
 	}
 	if m.FirstDeliveredUnixMs != 0 {
 		d.FirstDelivered = time.UnixMilli(int64(m.FirstDeliveredUnixMs))

@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/code"
@@ -29,7 +30,7 @@ func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([
 	if err := p.fence.or(err); err != nil {
 		return nil, p.withHome(r.Group, err)
 	}
-	return p.deliver(got), nil
+	return p.deliver(r.Group, got), nil
 }
 
 // emptyHanded is the answer to a receive that ended with err or nothing. This host may be cut off from a fleet that has
@@ -66,17 +67,23 @@ func (g Group) ClaimIdle(ctx context.Context, r api.ClaimIdle) (api.Claimed, err
 	if err != nil {
 		return api.Claimed{}, g.p.withHome(r.Group, err)
 	}
-	out := g.p.deliver(got.Deliveries)
+	out := g.p.deliver(r.Group, got.Deliveries)
 	return api.Claimed{Deliveries: out, Dead: got.Dead, Skipped: got.Skipped, Epoch: g.info.Epoch}, nil
 }
 
 // deliver counts and translates what a home has handed out.
-func (p *Partition) deliver(got []home.Delivery) []api.Delivery {
+func (p *Partition) deliver(group string, got []home.Delivery) []api.Delivery {
 	p.metrics.delivered.Add(float64(len(got)))
 	out := make([]api.Delivery, len(got))
+	var perKey uint32
+	if slices.ContainsFunc(got, func(d home.Delivery) bool { return len(d.Message.Key) > 0 }) {
+		g, _ := p.reader.GroupByName(group)
+		perKey = g.Config.Limits.MaxInFlightPerKey
+	}
 	for i, m := range got {
 		out[i] = api.Delivery{
 			Message: m.Message, Receipt: m.Receipt, Attempt: m.Attempt, Lease: m.Lease, FirstDelivered: m.FirstDelivered, Reason: m.Reason, Round: m.Round,
+			MaxInFlightPerKey: perKey,
 		}
 	}
 	return out

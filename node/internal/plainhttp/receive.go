@@ -54,6 +54,8 @@ type message struct {
 	Round          uint32 `json:"round,omitempty"`
 	ProducerID     uint64 `json:"producer_id,omitempty,string"`
 	Seq            uint64 `json:"seq,omitempty,string"`
+
+	MaxInFlightPerKey uint32 `json:"max_in_flight_per_key,omitempty"`
 }
 
 type header struct {
@@ -95,7 +97,8 @@ func messageOf(m *tierqv1.Message) message {
 	out := message{
 		Receipt: m.GetReceipt(), Partition: m.GetPartition(), Address: m.GetAddress(), Attempt: m.GetAttempt(),
 		LeaseMs: uint32(m.GetLeaseMs()), LastFailure: m.GetLastFailure(), Priority: m.GetPriority(),
-		Published: timeText(m.GetPublishedUnixMs()), Round: m.GetRound(),
+		MaxInFlightPerKey: m.GetMaxInFlightPerKey(),
+		Published:         timeText(m.GetPublishedUnixMs()), Round: m.GetRound(),
 		ProducerID: m.GetProducerId(), Seq: m.GetSeq(),
 	}
 	if at := m.GetFirstDeliveredUnixMs(); at != 0 {

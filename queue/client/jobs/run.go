@@ -65,40 +65,37 @@ func (r *run) handle(ctx context.Context, d *client.Delivery) error {
 	return r.limit(ctx, route, d, t)
 }
 
-// awaitTurn returns when no other handler runs d or its key. Consume keeps such handlers apart only while it waits for
-// them and holds their leases.
+// awaitTurn returns when no other handler runs d, and its key is below its limit of handlers. The hosts count a handler
+// only while it has its lease. An error settles d.
 func (r *run) awaitTurn(ctx context.Context, d *client.Delivery) (*turn, error) {
-	mine := newTurn(r.client, d, len(d.Key) > 0 && r.hasKeyOrder(ctx))
-	for holder := turns.take(mine); holder != nil; holder = turns.take(mine) {
-		if err := r.awaitHolder(ctx, d, holder); err != nil {
-			return nil, err
-		}
+	mine, limit := newTurn(r.client, d), int(d.MaxInFlightPerKey)
+	if len(d.Key) > 0 && r.hasKeyOrder(ctx) {
+		limit = 1
 	}
-	return mine, nil
-}
-
-// awaitHolder returns nil when holder has ended, or else the error that settles d.
-func (r *run) awaitHolder(ctx context.Context, d *client.Delivery, holder *turn) error {
 	var patience <-chan time.Time
-	for stuck := holder.stuck; ; {
-		select {
-		case <-holder.ended:
-			return nil
-		case <-ctx.Done():
-			return client.ErrRelease
-		case <-r.stopping:
-			return client.ErrRelease
-		case <-stuck:
-			if holder.job == jobOf(d) {
-				return errors.New("an earlier attempt still runs: its handler ignores its context")
-			}
-			// This job is not at fault, so it must not lose attempts.
+	for {
+		o := turns.take(mine, limit)
+		switch {
+		case o == nil:
+			return mine, nil
+		case !o.stuck:
+			patience = nil
+		case o.job == mine.job:
+			return nil, errors.New("an earlier attempt still runs: its handler ignores its context")
+		case patience == nil: // This job is not at fault, so it must not lose attempts.
 			r.Logger.WarnContext(ctx, "tierq: a job waits for a stuck handler of its key", about(d)...)
-			stuck, patience = nil, time.After(r.Consume.DrainTimeout)
+			patience = time.After(r.Consume.DrainTimeout)
+		}
+		select {
+		case <-o.changed:
+		case <-ctx.Done():
+			return nil, client.ErrRelease
+		case <-r.stopping:
+			return nil, client.ErrRelease
 		case <-patience:
 			// The key stays out of the error, because a key often names a person.
 			r.stop(fmt.Errorf("%w: job %d in partition %d of queue %q blocks its key: restart the process",
-				ErrStuck, holder.job.address, holder.job.partition, d.Queue))
+				ErrStuck, o.job.address, o.job.partition, d.Queue))
 		}
 	}
 }
@@ -170,7 +167,7 @@ func (r *run) call(ctx context.Context, handler client.Handler, d *client.Delive
 
 // abandon counts a handler as stuck until its result comes.
 func (r *run) abandon(ctx context.Context, d *client.Delivery, t *turn, result <-chan error) {
-	close(t.stuck)
+	turns.abandon(t)
 	n := r.stuck.Add(1)
 	r.Logger.ErrorContext(ctx, "tierq: a handler ignores its context, and is left running",
 		append(about(d), "cause", context.Cause(ctx), "stuck", n)...)

@@ -91,3 +91,21 @@ func testTooManyStuckHandlersEndTheRun(t *testing.T) {
 	assert.ErrorContains(t, err, `2 of queue "q" are stuck`)
 	r.awaitDead(2) // The jobs are at fault, so they do not end one worker after the other for ever.
 }
+
+func TestStuckHandlersCountAgainstTheLimitOfTheirKey(t *testing.T) {
+	fleettest.Run(t, testStuckHandlersCountAgainstTheLimitOfTheirKey)
+}
+
+func testStuckHandlersCountAgainstTheLimitOfTheirKey(t *testing.T) {
+	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1, MaxInFlightPerKey: 2})
+	r.enqueue(task, "k", "hang", "hang", "third")
+	w, began, free := hanging(t)
+	w.Consume = client.ConsumeOptions{Concurrency: 1, DrainTimeout: time.Hour}
+	r.start(w)
+	assert.Equal(t, "hang", next(t, began).Payload)
+	assert.Equal(t, "hang", next(t, began).Payload)
+	r.awaitLog("waits for a stuck handler of its key")
+	assert.Empty(t, began)
+	free()
+	assert.Equal(t, "third", next(t, began).Payload)
+}

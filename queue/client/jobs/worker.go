@@ -39,8 +39,8 @@ type Worker struct {
 	//
 	// A handler that still runs 1 s after its context has ended is stuck. The worker logs that, fails the job, and
 	// gives the handler's place to the next job. Until the handler returns, this client runs neither that job again
-	// nor, in a queue with key order, another job of its key. Run stops with ErrStuck if such another job has waited
-	// for DrainTimeout.
+	// nor, in a queue with key order, another job of its key. The handler also counts against the group's
+	// MaxInFlightPerKey. Run stops with ErrStuck if a job has waited DrainTimeout for stuck handlers of its key.
 	Timeout time.Duration
 	// MaxStuck is the number of stuck handlers at which Run stops with ErrStuck. Defaults to 10, or to twice the
 	// concurrency if that is more.

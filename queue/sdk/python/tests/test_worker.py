@@ -163,6 +163,16 @@ def test_a_stuck_handler_keeps_its_job_and_its_key(tq, gate):
     assert until(queue.receive)[0]["attempt"] == 1
 
 
+@pytest.mark.parametrize("limit", [1, 2])
+def test_stuck_handlers_count_against_the_limit_of_their_key(tq, gate, limit):
+    queue, started = Queue(tq, limits={"maxInFlightPerKey": limit}), []
+    queue.put(1, 2, 3, key="a")
+    worker = queue.worker(lambda job: started.append(job.payload) or gate.wait(), timeout=0.05, drain=0.1)
+    with pytest.raises(StuckError, match="blocks the key"):
+        background(worker.run).result(PATIENCE)
+    assert len(started) == limit
+
+
 def test_an_unknown_queue_or_group_ends_the_worker(tq, queue):
     for name, code in [("nowhere", "UNKNOWN_QUEUE"), (queue.name, "UNKNOWN_GROUP")]:
         worker = Worker(tq, name, group="nobody")

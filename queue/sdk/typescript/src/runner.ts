@@ -18,6 +18,8 @@ interface Run {
   slot: number;
   job: Job;
   controller: AbortController;
+  /** The group's limit of jobs in flight for each key. */
+  maxPerKey: number;
   state: "waiting" | "running" | "stuck" | "ended";
   /** Fires at the time limit or, after a cancellation, when the handler counts as stuck. */
   timer?: NodeJS.Timeout;
@@ -45,7 +47,7 @@ export class Runner {
   add({ slot, message }: Delivery): void {
     const controller = new AbortController();
     const job = decodeJob(this.#config.subscription.queue, message, controller.signal);
-    const run: Run = { slot, job, controller, state: "waiting" };
+    const run: Run = { slot, job, controller, state: "waiting", maxPerKey: message.maxInFlightPerKey ?? Infinity };
     this.#bySlot.set(slot, run);
     if (this.#toStart.push(run) === 1) setImmediate(() => this.#startNext());
   }
@@ -78,8 +80,7 @@ export class Runner {
 
   async #execute(run: Run): Promise<void> {
     try {
-      if (this.#cancelled.size > 0) await this.#awaitTurn(run);
-      const result = await this.#start(run);
+      const result = await (this.#cancelled.size > 0 ? this.#startInTurn(run) : this.#start(run));
       if (requestedSettle(result)) throw result; // An outcome that is returned by mistake must not finish the job.
       this.#end(run, () => ACK);
     } catch (error) {
@@ -105,20 +106,36 @@ export class Runner {
     throw new Retry(this.#config.unknownKindDelayMs / 1000, `unknown kind ${JSON.stringify(kind.slice(0, 128))}`);
   }
 
-  /** Waits until no cancelled handler has this job or, in a queue with key order, this job's key. */
-  async #awaitTurn({ job }: Run): Promise<void> {
-    for (const other of this.#cancelled) {
-      const sameJob = other.job.id === job.id;
-      if (!sameJob && !(job.key && job.key === other.job.key && (await this.#hooks.hasKeyOrder()))) continue;
-      const over = () => other.state === "ended" || this.#stopping || job.signal.aborted;
-      await this.#changed.until(() => over() || other.state === "stuck");
-      if (over()) continue;
-      if (sameJob) throw new Error("an earlier attempt still runs: its handler ignores job.signal");
+  /**
+   * Starts a job once no cancelled handler has it, and its key is below its limit of handlers. Nothing is awaited
+   * between the last check and the start, so two jobs cannot take the same place.
+   */
+  async #startInTurn(run: Run): Promise<unknown> {
+    const { job } = run;
+    const cancelled = () => [...this.#cancelled];
+    const ofKey = (other: Run) => Boolean(job.key) && other.job.key === job.key;
+    const limit = cancelled().some(ofKey) && (await this.#hooks.hasKeyOrder()) ? 1 : run.maxPerKey;
+    const running = () => [...this.#bySlot.values()].filter((other) => other.state === "running" && ofKey(other));
+    const stuck = () => cancelled().filter((other) => other.state === "stuck" && ofKey(other));
+    const earlier = () => cancelled().find((other) => other.job.id === job.id);
+    const over = () => this.#stopping || job.signal.aborted;
+    const free = () => over() || (!earlier() && running().length + stuck().length < limit);
+    const blocked = () => !over() && stuck().length >= limit;
+    while (!free()) {
+      if (earlier()?.state === "stuck") {
+        throw new Error("an earlier attempt still runs: its handler ignores job.signal");
+      }
+      if (!blocked()) {
+        await this.#changed.until(() => free() || blocked() || earlier()?.state === "stuck");
+        continue;
+      }
       this.#config.log("warn", "a job waits for a stuck handler of its key", about(job));
-      if (!(await this.#changed.until(over, this.#config.subscription.drainMs))) {
-        this.#hooks.fail(stuckError(`the job ${other.job.id} blocks its key`));
+      if (!(await this.#changed.until(() => !blocked(), this.#config.subscription.drainMs))) {
+        this.#hooks.fail(stuckError(`the job ${stuck()[0]?.job.id} blocks its key`));
+        throw new Release();
       }
     }
+    return this.#start(run);
   }
 
   #cancel(run: Run, why: TierQError): void {

@@ -83,6 +83,7 @@ export interface Message {
   publishedUnixMs?: string;
   leaseMs?: string;
   lastFailure?: string;
+  maxInFlightPerKey?: number;
 }
 
 export interface ReceiveResponse {

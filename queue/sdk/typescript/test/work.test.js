@@ -247,6 +247,16 @@ describe("a worker", { concurrency: 6 }, () => {
     assert.deepEqual([k.mock.callCount(), await q.count("dead")], [1, 1]);
   });
 
+  test("counts stuck handlers against the limit of their key", async (t) => {
+    for (const maxInFlightPerKey of [1, 2]) {
+      const q = await createQueue(tq, { config: { limits: { maxInFlightPerKey } } });
+      await q.add("k", 3, { key: "a" });
+      const k = t.mock.fn(never);
+      await assert.rejects(startWorker(t, tq, q, { timeoutMs: 10, drainMs: 100 }, { k }).ended, /blocks its key/);
+      assert.equal(k.mock.callCount(), maxInFlightPerKey);
+    }
+  });
+
   test("waits for a paused group, but fails for an unknown queue or group", async (t) => {
     const q = await createQueue(tq, { partitions: 2, config: { paused: true } });
     await q.add("k");

@@ -1,14 +1,15 @@
 """The jobs that a worker holds. Only the coordinator calls this module.
 
-An attempt is waiting, running, cancelled, and at last ended or stuck. It waits only while another handler has its
-subject: its key in a queue with key order, and otherwise the job itself. A stuck attempt is settled and gives up its
-place, but keeps its subject until the handler returns.
+An attempt is waiting, running, cancelled, and at last ended or stuck. It waits only while another handler runs the same
+job, or its key has as many handlers as key order or the group's limit allows. A stuck attempt is settled and gives up
+its place, but counts as a handler until it returns.
 """
 
 import asyncio
 import math
 import time
 import traceback
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -38,7 +39,7 @@ class _Attempt:
     job: Job
     body: str
     lease: Lease
-    subject: tuple[str, str]
+    key_limit: float  # how many handlers its key may have
     deadline: float = math.inf  # of the handler, or of the wait for a stuck handler
     cancelled: bool = False
     timeout_text: str = ""  # set if the time limit has cancelled the attempt
@@ -51,18 +52,19 @@ class Attempts:
         self._executor = executor
         self._fail = fail
         self._waiting: list[_Attempt] = []
-        self._running: dict[tuple[str, str], _Attempt] = {}
-        self._stuck: dict[tuple[str, str], _Attempt] = {}
+        self._running: dict[str, _Attempt] = {}
+        self._stuck: dict[str, _Attempt] = {}
+        self._handlers: Counter[str] = Counter()  # running or stuck, by key
         self._stopping = False
 
     def __len__(self) -> int:
         return len(self._waiting) + len(self._running)
 
     def add(self, job: Job, message: _wire.Message, key_order: bool) -> None:
-        subject = ("key", job.key) if key_order and job.key else ("job", job.id)
-        attempt = _Attempt(job, message.get("body", ""), self._leases.add(message), subject)
+        key_limit = 1 if key_order else message.get("maxInFlightPerKey", math.inf)
+        attempt = _Attempt(job, message.get("body", ""), self._leases.add(message), key_limit if job.key else math.inf)
         attempt.lease.on_lost = partial(self._lost, attempt)
-        holder = self._running.get(subject)
+        holder = self._running.get(job.id)
         if holder and not holder.cancelled and _same(holder.job, job):
             # The job came again, for example from a new home. Its handler goes on under the new lease.
             self._leases.forget(holder.lease)
@@ -103,23 +105,28 @@ class Attempts:
             self._fail(StuckError(f"a stuck handler blocks the key of job {blocked[0].job.id}: restart the process"))
 
     def _start_or_wait(self, attempt: _Attempt) -> None:
-        stuck = self._stuck.get(attempt.subject)
+        stuck = self._stuck.get(attempt.job.id)
         if stuck and _same(stuck.job, attempt.job):
             self._settle(attempt, StuckError("an earlier attempt still runs: its handler ignores cancellation"))
-        elif stuck or attempt.subject in self._running:
-            attempt.deadline = min(attempt.deadline, time.monotonic() + self._config.drain) if stuck else math.inf
+        elif stuck or attempt.job.id in self._running or self._handlers[attempt.job.key] >= attempt.key_limit:
+            blocked = stuck or sum(one.job.key == attempt.job.key for one in self._stuck.values()) >= attempt.key_limit
+            attempt.deadline = min(attempt.deadline, time.monotonic() + self._config.drain) if blocked else math.inf
             self._waiting.append(attempt)
         else:
             route = self._config.routes[attempt.job.kind]
             attempt.deadline = time.monotonic() + route.timeout
-            self._running[attempt.subject] = attempt
+            self._running[attempt.job.id] = attempt
+            self._handlers[attempt.job.key] += 1
             self._executor.start(route, attempt.job, attempt.body, partial(self._ended, attempt))
 
     def _ended(self, attempt: _Attempt, error: BaseException | None) -> None:
-        if self._stuck.pop(attempt.subject, None):
+        self._handlers[attempt.job.key] -= 1
+        if not self._handlers[attempt.job.key]:
+            del self._handlers[attempt.job.key]
+        if self._stuck.pop(attempt.job.id, None):
             log.warning("%s: the stuck handler has returned, and its result is dropped", _about(attempt.job))
             return
-        del self._running[attempt.subject]
+        del self._running[attempt.job.id]
         if self._stopping and isinstance(error, asyncio.CancelledError):
             attempt.cancelled = True  # asyncio.run cancels all tasks when the application ends.
         self._settle(attempt, error)
@@ -137,7 +144,7 @@ class Attempts:
             self._executor.cancel(attempt.job)
 
     def _abandon(self, attempt: _Attempt) -> None:
-        self._stuck[attempt.subject] = self._running.pop(attempt.subject)
+        self._stuck[attempt.job.id] = self._running.pop(attempt.job.id)
         log.error("%s: the handler ignores cancellation, and is left running", _about(attempt.job))
         self._settle(attempt, Cancelled("the handler still runs"))
         if len(self._stuck) >= self._config.max_stuck:

@@ -77,6 +77,7 @@ class Message(TypedDict, total=False):
     publishedUnixMs: str
     leaseMs: str
     lastFailure: str
+    maxInFlightPerKey: int
 
 
 class ReceiveResponse(TypedDict, total=False):
