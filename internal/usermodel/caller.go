@@ -23,8 +23,7 @@ type caller struct {
 	*story
 	service    service
 	partitions uint32
-	scopes     []string // of its holds
-	jobs       []*job   // unfinished
+	jobs       []*job // unfinished
 	lifted     int
 }
 
@@ -38,7 +37,7 @@ type job struct {
 // newCaller takes the limits from the bits of n, so that each is met alone and with the others.
 func newCaller(l link, n int, random *rand.Rand) *caller {
 	c := &caller{story: newStory(l, fmt.Sprint("caller-", n), random, false),
-		partitions: []uint32{1, 3}[n>>3&1], scopes: []string{"key", "key", "group"}}
+		partitions: []uint32{1, 3}[n>>3&1]}
 	c.options = &pb.QueueOptions{Ordering: pick(random, pb.Ordering_ORDERING_NONE, pb.Ordering_ORDERING_KEY)}
 	rate := func(count uint32) *pb.Rate {
 		period := pick(random, time.Second, 10*time.Minute, 10*time.Minute, time.Hour)
@@ -53,9 +52,6 @@ func newCaller(l link, n int, random *rand.Rand) *caller {
 	}
 	if n&4 != 0 {
 		limits.MaxInFlightPerKey = 1 + random.Uint32N(2)
-	}
-	if c.partitions > 1 { // The group's rate and hold are promised for one partition.
-		limits.Rate, c.scopes = nil, []string{"key"}
 	}
 	c.service = newService(limits)
 	return c
@@ -189,7 +185,7 @@ func (c *caller) settleJob(j *job, v verb) error {
 	case extend:
 		length = longLease
 	case putOff:
-		length, scope = pick(c.random, minutes(3, 12, 40)...), pick(c.random, c.scopes...)
+		length, scope = pick(c.random, minutes(3, 12, 40)...), pick(c.random, "key", "key", "group")
 		c.note("hold the %s for %v", scope, length)
 	}
 	c.note("%s job %s of %q", v, j.body, j.key)
