@@ -29,7 +29,9 @@ func (t *tx) storeTokenBuckets(id GroupID, list []TokenBucket) {
 			continue
 		}
 		t.b.Set(name.key(t.key[:0], kindTokens), b.encode(t.val[:0]))
-		if found && old.End != b.End {
+		if !found {
+			t.meta.tokenBuckets++
+		} else if old.End != b.End {
 			t.b.Delete(name.ageKey(t.key[:0], old.End))
 		}
 		if !found || old.End != b.End {
@@ -58,6 +60,7 @@ func (t *tx) forgetTokenBuckets() {
 		if t.tokens[name] {
 			return
 		}
+		t.meta.tokenBuckets--
 		t.b.Delete(key)
 		t.b.Delete(name.key(t.key[:0], kindTokens))
 		if hold := name.key(t.key[:0], kindHold); t.has(hold) {
@@ -88,11 +91,13 @@ func (c *checker) tokenBuckets(groups []*group) {
 			expected.add(name.key(c.key[:0], kindHold))
 		}
 	})
+	var aged uint64
 	c.each(kindTokensAge, func(key, _ []byte) {
-		if live[tokensNameOf(key).group] {
+		if aged++; live[tokensNameOf(key).group] {
 			found.add(key)
 		}
 	})
 	c.each(kindHold, func(key, _ []byte) { found.add(key) })
+	sameCounts(16, tally{"token buckets", c.meta.tokenBuckets, aged})
 	invariant(16, found == expected, "token buckets need %d index keys, and %d others are stored", expected.n, found.n)
 }

@@ -72,7 +72,7 @@ func storedValues(t testing.TB) map[string][]byte {
 	keeping := scheduling
 	keeping.FormatLevel, keeping.Options.KeepUnmatchedMs, keeping.Options.KeepUnmatchedBytes = LevelKeep, 20, 21
 	keeping.UnmatchedKept, keeping.backlog = UnmatchedCounts{8, 9, 10}, unmatchedBacklog{11, 12, 13, 14}
-	keeping.evictedTo, keeping.returnedTo = 15, 16
+	keeping.evictedTo, keeping.returnedTo, keeping.tokenBuckets = 15, 16, 17
 	return map[string][]byte{
 		"tokens":        new(fullTokenBucket()).encode(nil),
 		"meta6":         keeping.encode(nil),

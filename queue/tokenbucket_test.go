@@ -64,6 +64,7 @@ func TestHousekeepingRemovesTokenBuckets(t *testing.T) {
 			}
 			require.Equal(t, code.OK, m.Do(save).Code)
 		}
+		require.EqualValues(t, 3000*64, m.Usage().Charged())
 		if deleted {
 			m.Do(&queue.Group{Stamp: bucketsBegin, Op: queue.GroupDelete, OperationID: 2, ID: 1, ExpectedEpoch: 1})
 		}
@@ -82,6 +83,7 @@ func TestHousekeepingRemovesTokenBuckets(t *testing.T) {
 		due, err := m.TokenBucketsEnd()
 		require.NoError(t, err)
 		require.Zero(t, due)
+		require.Zero(t, m.Usage().Charged())
 		require.NoError(t, m.Check())
 	}
 }

@@ -6,7 +6,7 @@ import "github.com/tierq/tierq/queue/store"
 const (
 	messageCharge  = 48
 	producerCharge = 48
-	recordCharge   = 64 // a dedup id, a delay, a schedule, and a group's retry state, recorded lease or dead letter
+	recordCharge   = 64 // a dedup id, delay, schedule, token bucket, retry state, recorded lease or dead letter
 )
 
 // dedupsAtOpen bounds the dedup ids that Open counts, so that a long dedup window does not slow a start.
@@ -144,5 +144,5 @@ func (u *Usage) AddPair(key, value []byte) error {
 func (m *metaValue) overheadBytes() uint64 {
 	c := &m.Counters
 	return c.Messages*messageCharge + c.Producers*producerCharge + (c.Delayed+m.Schedules)*recordCharge +
-		m.scheduleBytes
+		m.scheduleBytes + m.tokenBuckets*recordCharge
 }

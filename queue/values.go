@@ -164,6 +164,7 @@ type metaValue struct {
 	backlog                        unmatchedBacklog
 	evictedTo                      Address // above the backlog and up to here, the unmatched index has only letters
 	returnedTo                     Address // no message above has a recipient
+	tokenBuckets                   uint64  // their keys by age, so those of a deleted group too
 	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address
 	// would walk over every parked message that was deleted since the last compaction.
 	parkedFrom Address
@@ -193,10 +194,10 @@ func (m *metaValue) format5() [7]*uint64 {
 }
 
 // format6 does the same for metaFormat6.
-func (m *metaValue) format6() [9]*uint64 {
+func (m *metaValue) format6() [10]*uint64 {
 	c, b := &m.UnmatchedKept, &m.backlog
 	return [...]*uint64{&c.Messages, &c.Bytes, &c.Letters, (*uint64)(&b.to), (*uint64)(&b.since), &b.charge,
-		(*uint64)(&b.evictedTo), (*uint64)(&m.evictedTo), (*uint64)(&m.returnedTo)}
+		(*uint64)(&b.evictedTo), (*uint64)(&m.evictedTo), (*uint64)(&m.returnedTo), &m.tokenBuckets}
 }
 
 func (m *metaValue) encode(dst []byte) []byte {

@@ -110,7 +110,8 @@ func (l *Ledger) passOver(lv *level, d *queue.Deliverable, now time.Duration, st
 		return false
 	}
 	a := l.flows.asideOf(key, lv)
-	if l.tracksNext(a, now) {
+	earlier := !d.Delayed() && a.rest != nil && d.Address < a.rest.head.first // It comes from the wait list.
+	if l.tracksNext(a, now) || earlier && !l.crowded() {
 		l.admitAside(a, d, now, stamp)
 		l.flows.tend(a)
 	} else {

@@ -151,6 +151,14 @@ func (f *flow) at(lv *level) *aside {
 	return nil
 }
 
+// find returns what a key has set aside at a level; nil if nothing. s may be nil.
+func (s *flows) find(key flowKey, lv *level) *aside {
+	if s == nil || s.byKey[key] == nil {
+		return nil
+	}
+	return s.byKey[key].at(lv)
+}
+
 // asideOf returns the place for a key's messages at a level. The caller puts one there, or calls tend.
 func (s *flows) asideOf(key flowKey, lv *level) *aside {
 	f := s.of(key)

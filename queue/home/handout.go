@@ -40,7 +40,7 @@ const (
 // returns; undo takes back what will not be sent. An error is one of the state's reads; what was taken before it is
 // returned with it.
 func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delivery) ([]Delivery, hindrance, error) {
-	l.buried = nil
+	l.buried, l.picked = nil, now
 	l.beginTake(now)
 	if !l.elect(t.consumer, now) {
 		return out, standby, nil
@@ -244,6 +244,11 @@ func (l *Ledger) giveBack(e *entry, notBefore queue.Stamp) {
 	l.lift(e)
 	l.unhold(e)
 	e.forget()
+	if a := l.flows.find(e.flow, l.levelOf(e)); a != nil && notBefore == 0 {
+		e.notBefore = 0
+		a.entries.push(e) // The key's next turn would otherwise go to a later message.
+		return
+	}
 	l.requeue(e, notBefore)
 }
 

@@ -198,15 +198,28 @@ func (l *Ledger) throttle(key []byte, now time.Duration) Throttle {
 	return Throttle{}
 }
 
-// Pacing says whether a group here has buckets or holds that a new ledger would lack.
+// Pacing says whether a group here has buckets or holds that a new ledger would lack, or keeps messages back from
+// a consumer. That consumer would wake a cold partition at once.
 func (k *Keeper) Pacing() bool {
 	for _, g := range k.list(nil) {
 		g.mu.Lock()
-		matters := g.led != nil && g.led.limits.matters(k.o.Boot())
+		matters := g.led != nil && (g.led.limits.matters(k.o.Boot()) || g.keepsBack(k.o.Boot()))
 		g.mu.Unlock()
 		if matters {
 			return true
 		}
 	}
 	return false
+}
+
+// keepsBack says whether a limit or a hold keeps messages from a consumer that has asked lately.
+func (g *group) keepsBack(now time.Duration) bool {
+	l := g.led
+	if g.waiters.n == 0 && now-l.picked >= MaxWait+idleAfter { // The last pick may be the start of a long poll.
+		return false
+	}
+	info, _ := g.k.o.Reader.Group(g.id)
+	justOpened := g.why == gated && (l.limits.byKey() || l.cfg.Limits.Rate.Count != 0)
+	return info.Counters.Unfinished > 0 &&
+		(g.why == throttled || g.why == noToken || justOpened || l.nextKeyOpens() != never || l.listedWeight() > 0)
 }

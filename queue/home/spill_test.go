@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -64,6 +65,26 @@ func TestAMailingStopsNoOtherKey(t *testing.T) {
 	})
 }
 
+func TestAThrottledKeyGetsItsOldestMessage(t *testing.T) {
+	const keys = 100
+	d := storingDesk(t, queue.QueueOptions{}, perKey(1, time.Hour))
+	d.send(2*keys, amongKeys(keys))
+	d.led.undo(d.all(), d.now)
+	ds := d.all()
+	require.Len(t, ds, keys)
+	require.EqualValues(t, keys, slices.Max(addresses(ds)), "given back")
+
+	d.ack(ds)
+	require.Empty(t, d.all())
+	d.led.spill(d.now, d.stamp())
+	d.send(keys, amongKeys(keys))
+	require.Empty(t, d.all())
+	d.now += time.Hour
+	ds = d.all()
+	require.Len(t, ds, keys)
+	require.EqualValues(t, 2*keys, slices.Max(addresses(ds)), "from the wait list")
+}
+
 func TestKeysAtTheirInFlightLimitStopNoOther(t *testing.T) {
 	bothOrders(t, func(t *testing.T, o queue.QueueOptions) {
 		const keys = maxBacklogBytes/flowBytes + 5000
@@ -101,6 +122,7 @@ type waitingWorld struct {
 const waitingPeriod = time.Minute
 
 func TestWaitingMessagesInLittleMemory(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	bothOrders(t, func(t *testing.T, o queue.QueueOptions) {
 		for seed := range uint64(2 * len(tinyBounds)) {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
