@@ -115,7 +115,8 @@ func validateTokenBuckets(list []TokenBucket) *code.Error {
 	}
 	for i := range list {
 		b := &list[i]
-		switch err := firstRefusal(stampBound("End", b.End), stampBound("At", b.At), addressBound("Address", b.Address)); {
+		err := firstRefusal(stampBound("End", b.End), stampBound("At", b.At), addressBound("Address", b.Address))
+		switch {
 		case err != nil:
 			return within(err, "Buckets[%d]", i)
 		case b.End < max(b.FullAt, b.HeldUntil):

@@ -37,7 +37,8 @@ func TestTokenBucketsKeepTheHighestVersionUntilItsEnd(t *testing.T) {
 		now += queue.Stamp(n[0])
 		b := queue.TokenBucket{Hash: n[1], Version: 1 + n[2], End: now + queue.Stamp(3*n[3])}
 		b.HeldUntil = b.End * queue.Stamp(n[4]%2)
-		require.Equal(t, code.OK, m.Do(&queue.Expire{Stamp: now, Group: 1, Epoch: 1, Buckets: []queue.TokenBucket{b}}).Code)
+		save := &queue.Expire{Stamp: now, Group: 1, Epoch: 1, Buckets: []queue.TokenBucket{b}}
+		require.Equal(t, code.OK, m.Do(save).Code)
 		for hash := range uint64(6) {
 			if hash == b.Hash && b.Version > want[hash].Version {
 				want[hash] = b

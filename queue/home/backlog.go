@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxBacklogBytes bounds the backlogs of one group. A key with a backlog counts as flowBytes beside its addresses.
+	// maxBacklogBytes bounds the addresses in a group's backlogs, and apart from them their keys, at flowBytes each.
 	maxBacklogBytes = 8 << 20
 	flowBytes       = 256
 	// entryBytes is about what a tracked message costs.

@@ -68,10 +68,10 @@ func TestAThrottledReceiveWaitsAndAsksForNothing(t *testing.T) {
 }
 
 func TestOnlyAHandOutThatWasSentSpendsAToken(t *testing.T) {
-	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, _ *Keeper) {
 		r.create("g", r.replicas[0], atRate(1, time.Hour, 5))
 		r.send(3)
-		k = r.replicas[0].restart()
+		k := r.replicas[0].restart()
 		ds := get(t, k, ReceiveRequest{Max: 10, Wait: MaxWait})
 		require.Len(t, ds, 1, "a new home has one token")
 		releaseWith(t, k, ReleaseOptions{Unsent: true}, ds...)

@@ -3091,11 +3091,10 @@ type GroupAccount struct {
 	Retrying uint64 `protobuf:"varint,3,opt,name=retrying,proto3" json:"retrying,omitempty"`
 	// Messages that are waiting for their delay to end.
 	Delayed uint64 `protobuf:"varint,4,opt,name=delayed,proto3" json:"delayed,omitempty"`
-	// Messages that are waiting for earlier messages, which either have the same key or fill the home's look-ahead.
+	// Messages that are waiting for an earlier message with the same key.
 	Blocked uint64 `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Dead    uint64 `protobuf:"varint,6,opt,name=dead,proto3" json:"dead,omitempty"`
-	// True if, in some partition, no message is ready, waiting messages fill the look-ahead, and blocked messages lie
-	// beyond the look-ahead.
+	// Always false. The field is kept for compatibility.
 	LookAheadFull bool `protobuf:"varint,7,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
 	// True if the split between ready and blocked is estimated from a sample, because the messages are too large or too
 	// numerous for all their keys to be read.
@@ -4817,7 +4816,7 @@ type ReleaseRequest struct {
 	DelayMs uint64 `protobuf:"varint,8,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	// "key" puts each message's key on hold, and "group" puts the group on hold in all partitions. Nothing on
 	// hold is delivered during delay_ms, which is then cut to 12 h. "key" requires key order, a fair group or a per-key
-	// limit; otherwise only the message is delayed. A hold ends if the group's home changes.
+	// limit; otherwise only the message is delayed. A hold outlasts restarts and failovers.
 	Hold string `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Declares that the messages never reached a consumer, so they do not count against a rate limit.
 	Unsent bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
@@ -9278,8 +9277,8 @@ func (x *ExplainGroupRequest) GetPartition() uint32 {
 type ExplainGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of: unknown, not-owned, finished, filtered, dead, expired, delayed, retrying, leased, blocked, unresolved,
-	// paused-group, paused-queue, no-home-lease, in-flight-limit, rate-limit, key-limit, held, outranked,
-	// beyond-look-ahead or ready. For a whole group, the verdict can also be idle or dead-letters-parked.
+	// paused-group, paused-queue, no-home-lease, in-flight-limit, rate-limit, key-limit, held, outranked or ready.
+	// For a whole group, the verdict can also be idle or dead-letters-parked.
 	Verdict string `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// One sentence that says what is preventing delivery, until when, and what to do.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
@@ -9293,8 +9292,7 @@ type ExplainGroupResponse struct {
 	// The end of the lease, if the lease has been replicated.
 	LeaseDeadlineUnixMs uint64 `protobuf:"varint,7,opt,name=lease_deadline_unix_ms,json=leaseDeadlineUnixMs,proto3" json:"lease_deadline_unix_ms,omitempty"`
 	LeaseConsumer       string `protobuf:"bytes,8,opt,name=lease_consumer,json=leaseConsumer,proto3" json:"lease_consumer,omitempty"`
-	// The message of the same key that must be finished first. For a whole group, the first of the messages that fill the
-	// look-ahead.
+	// The message of the same key that must be finished first.
 	BlockedBy uint64 `protobuf:"varint,9,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	Key       []byte `protobuf:"bytes,10,opt,name=key,proto3" json:"key,omitempty"`
 	// How many of the searched messages have the same key and follow the key's first message.
