@@ -211,6 +211,7 @@ func merge(all *queue.Applied, one queue.Applied) {
 	all.Redrive = all.Redrive || one.Redrive
 	all.Expired = all.Expired || one.Expired
 	all.Schedules = all.Schedules || one.Schedules
+	all.Rescheduled = all.Rescheduled || one.Rescheduled
 	all.Groups = join(all.Groups, one.Groups)
 	all.Exports = join(all.Exports, one.Exports)
 }
