@@ -153,8 +153,8 @@ func seeNoChangingButton(b *browser.Browser) {
 		b.SeeNone(".problem")
 		buttons, err := browser.Evaluate[[]string](b, `() => shown('main button:not(.row)').map(words)`)
 		require.NoError(b.T, err)
-		require.Subset(b.T, []string{"Copy", "Explain", "More filters", "Search", "Try a filter"}, buttons,
-			"on %q", screen[0])
+		reading := []string{"Copy", "Explain", "List the holds", "More filters", "Search", "Try a filter"}
+		require.Subset(b.T, reading, buttons, "on %q", screen[0])
 	}
 }
 
