@@ -44,7 +44,7 @@ func (w *answerWatch) nextWait(ctx context.Context, limit time.Duration) time.Du
 	if w.due.IsZero() {
 		left = limit
 	}
-	if left > 0 {
+	if left >= time.Millisecond { // A forwarded receive counts whole milliseconds, and would return at once.
 		w.mu.Unlock()
 		return min(left, limit)
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -32,4 +33,11 @@ func TestStreamOfASilentConsumerPolls(t *testing.T) {
 		expect(time.Millisecond, time.Minute, "any request ends the pause")
 		expect(0, time.Minute, "and the polling")
 	})
+}
+
+func TestAStreamDoesNotSpinInTheLastMillisecond(t *testing.T) {
+	w := answerWatch{due: time.Now().Add(time.Millisecond - 1)}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // This ends the pause.
+	require.Zero(t, w.nextWait(ctx, time.Minute))
 }
