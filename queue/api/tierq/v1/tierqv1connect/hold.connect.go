@@ -44,8 +44,8 @@ type HoldServiceClient interface {
 	// ListHolds returns the hold on the whole group, if there is one, and then the holds on keys, partition by partition.
 	// A short or empty page is not necessarily the last page.
 	ListHolds(context.Context, *connect.Request[v1.ListHoldsRequest]) (*connect.Response[v1.ListHoldsResponse], error)
-	// LiftHolds ends holds early. The released messages keep their own delays, which ACT_RETRY of ActOnMessages ends. After
-	// an error, some partitions may have lifted their holds. The call may be repeated.
+	// LiftHolds ends holds early. The released messages keep their own delays, which ACT_RETRY of ActOnMessages ends.
+	// After an error, some partitions may have lifted their holds. The call may be repeated.
 	LiftHolds(context.Context, *connect.Request[v1.LiftHoldsRequest]) (*connect.Response[v1.LiftHoldsResponse], error)
 }
 
@@ -96,8 +96,8 @@ type HoldServiceHandler interface {
 	// ListHolds returns the hold on the whole group, if there is one, and then the holds on keys, partition by partition.
 	// A short or empty page is not necessarily the last page.
 	ListHolds(context.Context, *connect.Request[v1.ListHoldsRequest]) (*connect.Response[v1.ListHoldsResponse], error)
-	// LiftHolds ends holds early. The released messages keep their own delays, which ACT_RETRY of ActOnMessages ends. After
-	// an error, some partitions may have lifted their holds. The call may be repeated.
+	// LiftHolds ends holds early. The released messages keep their own delays, which ACT_RETRY of ActOnMessages ends.
+	// After an error, some partitions may have lifted their holds. The call may be repeated.
 	LiftHolds(context.Context, *connect.Request[v1.LiftHoldsRequest]) (*connect.Response[v1.LiftHoldsResponse], error)
 }
 
