@@ -49,10 +49,14 @@ func TestDispatchMailing(t *testing.T) {
 				seconds.Add(1)
 			}
 		})()
-		require.Eventually(t, func() bool {
-			g, err := f.Group("q", "g")
-			return err == nil && g.Unfinished <= uint64(keys)
-		}, 20*time.Minute, time.Second)
+		peak := before
+		for tenth := 1; tenth <= 10; tenth++ {
+			require.Eventually(t, func() bool {
+				g, err := f.Group("q", "g")
+				return err == nil && g.Unfinished <= uint64(2*keys-tenth*keys/10)
+			}, 5*time.Minute, time.Second)
+			peak = max(peak, liveMiB(t, home))
+		}
 		took := time.Since(began)
 		newKey := func(n int) time.Duration {
 			began := time.Now()
@@ -68,7 +72,7 @@ func TestDispatchMailing(t *testing.T) {
 		t.Logf("%d first messages of %d keys at 1/1h came in %v; the slowest of 100 new keys then took %v (target: 1 s)",
 			firsts.Load(), keys, took.Round(time.Second), slowest)
 		require.Same(t, home, f.HomeHost("q", "g"))
-		t.Logf("the live heap of the home's host grew by %.0f MiB (target: 128 MiB)", liveMiB(t, home)-before)
+		t.Logf("the live heap of the home's host grew by at most %.0f MiB (target: 128 MiB)", peak-before)
 		f.killHome("q", func() { t.Logf("a new home's first delivery came %v after the kill", newKey(-1)) })
 		require.Zero(t, seconds.Load(), "second messages")
 	})
