@@ -390,9 +390,12 @@ bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROF
 bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
 	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
 
+# Both programs are linked with the same flags, so that only their code differs.
 .PHONY: bench-dispatch
-bench-dispatch: ## limits and priorities behind 1,000,000 messages; twenty minutes, on a quiet machine
-	$(TEST_ALL) -count=1 -timeout=60m -run TestDispatch -v ./test/measure -args -dispatch=1000000
+bench-dispatch: ## limits and priorities behind 1,000,000 messages (needs git history); half an hour, on a quiet machine
+	$(WITH_RELEASE) && $(GO) build -buildvcs=false -ldflags='-s -w' -o "$$release/now" ./cmd/tierq && \
+		$(TEST_ALL) -count=1 -timeout=60m -run TestDispatch -v ./test/measure -args -dispatch=1000000 \
+		-release="$$release/tierq" -tierq="$$release/now"
 	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
 
 .PHONY: bench-filters

@@ -69,8 +69,8 @@ func TestDispatchMailing(t *testing.T) {
 		for n := range 100 {
 			slowest = max(slowest, newKey(n))
 		}
-		t.Logf("%d first messages of %d keys at 1/1h came in %v; the slowest of 100 new keys then took %v (target: 1 s)",
-			firsts.Load(), keys, took.Round(time.Second), slowest)
+		t.Logf("%d first messages of %d keys at 1/1h came in %v", firsts.Load(), keys, took.Round(time.Second))
+		t.Logf("the slowest of 100 new keys then took %v (target: 1 s)", slowest)
 		require.Same(t, home, f.HomeHost("q", "g"))
 		t.Logf("the live heap of the home's host grew by at most %.0f MiB (target: 128 MiB)", peak-before)
 		f.killHome("q", func() { t.Logf("a new home's first delivery came %v after the kill", newKey(-1)) })
