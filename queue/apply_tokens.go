@@ -55,7 +55,8 @@ func (t *tx) forgetTokenBuckets() {
 	if s.tokensFrom > clock {
 		return
 	}
-	s.tokensFrom = forgetAged(s.shard, kindTokensAge, s.tokensFrom, clock, t.mayForget(len(t.tokens)), func(key []byte) {
+	most := t.mayForget(len(t.tokens))
+	s.tokensFrom = forgetAged(s.shard, kindTokensAge, s.tokensFrom, clock, most, func(key []byte) {
 		name := tokensNameOf(key)
 		if t.tokens[name] {
 			return
