@@ -39,6 +39,7 @@ func TestReceiptRoundTrip(t *testing.T) {
 		got, err := s.Decode(text)
 		require.NoError(t, err)
 		require.Equal(t, r, got)
+		require.Equal(t, r.Address, ReceiptAddress(text))
 	})
 }
 
@@ -73,8 +74,10 @@ func FuzzReceiptDecode(f *testing.F) {
 	f.Add("")
 	f.Add(strings.Repeat("A", receiptText))
 	f.Fuzz(func(t *testing.T, text string) {
+		address := ReceiptAddress(text)
 		if r, err := s.Decode(text); err == nil {
 			require.Equal(t, text, s.Encode(r), "one text a receipt")
+			require.Equal(t, r.Address, address)
 		}
 	})
 }

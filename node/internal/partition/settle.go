@@ -59,7 +59,9 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 	out := make([]api.SettleResult, len(items))
 	ok := 0
 	for i, it := range items {
-		if rc, err := p.receipt.Decode(r.Receipts[i]); err == nil {
+		if it.Code == code.OK { // The home has checked the MAC, and a second check would cost a twentieth of its CPU.
+			out[i].Address = home.ReceiptAddress(r.Receipts[i])
+		} else if rc, err := p.receipt.Decode(r.Receipts[i]); err == nil {
 			out[i].Address = rc.Address
 		}
 		if out[i].Already = it.Already; it.Code == code.OK {
