@@ -450,6 +450,7 @@ func (c *consumer) read(ctx context.Context) error {
 			wg.Add(1)
 			go func() {
 				defer func() { <-slots; wg.Done() }()
+				growStack()
 				c.settle(settling, in, hurry)
 			}()
 		default:
