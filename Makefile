@@ -333,10 +333,13 @@ soak-model: ## the users' model with a fresh seed, for DURATION (2h); prints the
 	TIERQ_TEST_SEED=$(SEED) $(TEST_ALL) -count=1 -timeout=0 -run 'TestUsersModel$(if $(COLD),Cold)$$' -v ./node -args -model=$(DURATION)
 
 STEADY ?= 30m
+# How often a disk's size passes through in 30 minutes. A slow machine needs fewer turns.
+STEADY_TURNS ?= 10
 
 .PHONY: steady
 steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
-	$(TEST_ALL) -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) $(if $(COLD),-cooling)
+	$(TEST_ALL) -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) \
+		-steady-turns=$(STEADY_TURNS) $(if $(COLD),-cooling)
 
 # The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
 .PHONY: race-all

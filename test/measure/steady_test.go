@@ -77,6 +77,7 @@ func TestSteady(t *testing.T) {
 	var all figures
 	var restarts, yardsticks [3][]time.Duration // by third
 	began := time.Now()
+	work := s.workSoFar()
 	rounds := max(int(*steadyFlag/3/restartEvery), 2) // of a third
 	for i := 0; i < 3*rounds && s.running.Err() == nil; i++ {
 		third, from := i/rounds, began.Add(time.Duration(i)*restartEvery)
@@ -88,6 +89,7 @@ func TestSteady(t *testing.T) {
 		all.add("restart, yardsticks", 2, third, float64(restart)/float64(yard))
 		if i%rounds == rounds-1 {
 			s.keepHeaps(fmt.Sprint("third-", third+1))
+			work = s.logWork(third, work)
 		}
 	}
 	took := time.Since(began)
@@ -107,7 +109,33 @@ func TestSteady(t *testing.T) {
 	for i, h := range []*rig.Host{f.Host(1), f.Host(3)} {
 		t.Logf("host %d restarts in %v at the beginning, and in %v at the end", h.ID, early[i], s.restart(h, true))
 	}
-	require.GreaterOrEqual(t, float64(passed), bytesPerSecond*took.Seconds(), "the fleet has not kept the pace")
+	require.GreaterOrEqual(t, float64(passed), bytesPerSecond*took.Seconds(),
+		"the fleet has not kept the pace; if it was as slow in the first third, give this machine fewer STEADY_TURNS")
+}
+
+// steadyWork is what a run has done until some time.
+type steadyWork struct {
+	at    time.Time
+	bytes uint64 // published
+	ticks int64  // of host 1's CPU
+}
+
+func (s *steady) workSoFar() steadyWork {
+	w := steadyWork{at: time.Now(), ticks: s.Host(1).CPUTicks()}
+	for _, a := range s.tallies {
+		_, _, bytes := a.totals()
+		w.bytes += bytes
+	}
+	return w
+}
+
+// logWork shows whether a fleet gets slower with age, or was too slow from the start.
+func (s *steady) logWork(third int, before steadyWork) steadyWork {
+	now := s.workSoFar()
+	seconds := now.at.Sub(before.at).Seconds()
+	s.T.Logf("third %d: %.1f MiB/s were published, and host 1 used %.0f %% of a core",
+		third+1, float64(now.bytes-before.bytes)/(1<<20)/seconds, float64(now.ticks-before.ticks)/seconds)
+	return now
 }
 
 // TestSteadyBriefly has the load of TestSteady for some seconds. Growth over so short a time is chance, so the test
