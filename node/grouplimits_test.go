@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/home"
 )
@@ -384,6 +386,49 @@ func TestGroupLimitsWithoutAQuorum(t *testing.T) {
 		require.Empty(f, f.consume(10*time.Second, f.hosts.net.Heal).at)
 		require.EqualValues(f, 24, f.group().Account.GetThrottled())
 	})
+}
+
+// Of five hosts, two have no replica of a partition, and pass a call on to a host that need not be the home.
+func TestEveryHostAsksTheHome(t *testing.T) {
+	testtier.Integration(t, "five hosts")
+	for _, partitions := range []uint32{1, 3} {
+		limitCase(t, fmt.Sprint(partitions), layoutOf{full: 5}, partitions, client.Rate{}, func(f *limitFleet) {
+			f.fill(3, 0)
+			f.hold(f.takeFrom(0), time.Hour)
+			m := f.d.Nodes[0].member
+			q, _ := m.View().Queue(testTenant, "calls")
+			for _, replica := range m.Placement(q.Shards[0]).Replicas {
+				_, err := f.c.MoveGroup(f.ctx, "calls", "g", replica.HostID, 0)
+				require.NoError(f, err)
+				_, err = f.c.Receive(f.ctx, "calls", "g", client.ReceiveOptions{Partition: new(uint32), Wait: time.Second})
+				require.NoError(f, err)
+				for i := range f.d.Nodes {
+					for call, g := range f.groupByCall(i + 1) {
+						require.EqualValues(f, 2, g.Account.GetThrottled(), "%s at host %d: %v", call, i+1, g)
+						require.False(f, g.HomeUnheard)
+					}
+				}
+			}
+		})
+	}
+}
+
+// groupByCall asks one host for the group, with each call that reports its account.
+func (f *limitFleet) groupByCall(host int) map[string]*tierqv1.Group {
+	queues := tierqv1connect.NewQueueServiceClient(tenantHTTP(http.DefaultTransport),
+		"http://"+f.d.Nodes[host-1].APIAddr().String())
+	groups := map[string]*tierqv1.Group{}
+	for scope, p := range map[string]*uint32{"queue": nil, "partition": new(uint32)} {
+		list, err := f.groupsAt(host).ListGroups(f.ctx,
+			connect.NewRequest(&tierqv1.ListGroupsRequest{Queue: "calls", Partition: p}))
+		require.NoError(f, err)
+		described, err := queues.DescribeQueue(f.ctx,
+			connect.NewRequest(&tierqv1.DescribeQueueRequest{Name: "calls", Partition: p}))
+		require.NoError(f, err)
+		groups["list of the "+scope] = list.Msg.Groups[0]
+		groups["description of the "+scope] = described.Msg.Queue.Groups[0]
+	}
+	return groups
 }
 
 // A FIFO queue of this fleet has three partitions.

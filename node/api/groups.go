@@ -47,11 +47,13 @@ func (s groupService) ListGroups(ctx context.Context, req *connect.Request[tierq
 	each := route.Each(s.ListGroups, func(parts []*tierqv1.ListGroupsResponse) *tierqv1.ListGroupsResponse {
 		return &tierqv1.ListGroupsResponse{Groups: route.MergeGroups(parts)}
 	})
-	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.ListGroupsResponse, error) {
-		out, err := s.listHere(ctx, req.Msg)
-		s.askHomes(ctx, req.Msg.GetQueue(), req.Msg.Partition, out.Groups)
-		return out, err
+	out, err := route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.ListGroupsResponse, error) {
+		return s.listHere(ctx, req.Msg)
 	})
+	if err == nil {
+		s.askHomes(ctx, req.Msg.GetQueue(), req.Msg.Partition, out.Msg.GetGroups())
+	}
+	return out, err
 }
 
 // listHere lists the groups of one partition as this host's replica has them.
@@ -68,14 +70,15 @@ func (s groupService) listHere(ctx context.Context, m *tierqv1.ListGroupsRequest
 const homeAnswer = time.Second
 
 // askHomes adds what only the homes of groups know, as far as they answer in time. The hosts of the fleet ask each other
-// once: a host that was asked by another one does not ask on.
+// once: a host that was asked by another one does not ask on. So the host that took a call asks the homes, also if it
+// has forwarded the call. A sum over partitions is left alone, because the homes were asked for each part.
 func (s groupService) askHomes(ctx context.Context, queueName string, partition Partition, groups []*tierqv1.Group) {
 	if s.router.Peer == nil || len(groups) == 0 {
 		return
 	}
 	self, byHome := s.router.Self(), map[uint64]map[uint64]*tierqv1.Group{}
 	for _, g := range groups {
-		if g.HomeHost == self || g.HomeHost == 0 {
+		if g.HomeHost == self || g.HomeHost == 0 || len(g.Partitions) > 0 {
 			continue
 		}
 		if byHome[g.HomeHost] == nil {

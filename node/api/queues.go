@@ -27,13 +27,16 @@ func (s queueService) CreateQueue(ctx context.Context, req *connect.Request[tier
 
 func (s queueService) DescribeQueue(ctx context.Context, req *connect.Request[tierqv1.DescribeQueueRequest]) (*connect.Response[tierqv1.DescribeQueueResponse], error) {
 	each := route.Each(s.describeAtLeader, route.MergeQueue)
-	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.DescribeQueueResponse, error) {
+	out, err := route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.DescribeQueueResponse, error) {
 		info, err := s.backend.DescribeQueue(ctx, req.Msg.GetName(), req.Msg.Partition)
-		q := protoQueue(info)
+		return &tierqv1.DescribeQueueResponse{Queue: protoQueue(info)}, err
+	})
+	if err == nil {
+		q := out.Msg.GetQueue()
 		s.askUnnamedLeader(ctx, req.Msg, q)
 		groupService(s).askHomes(ctx, q.GetName(), req.Msg.Partition, q.GetGroups())
-		return &tierqv1.DescribeQueueResponse{Queue: q}, err
-	})
+	}
+	return out, err
 }
 
 // askUnnamedLeader completes one partition with what only its leader knows, if no client can ask that leader itself.
