@@ -89,20 +89,6 @@ func (s *Receipts) Decode(text string) (Receipt, error) {
 	}, nil
 }
 
-// ReceiptAddress reads the address of a receipt without checking its MAC, so use it only for a receipt that a Keeper
-// has accepted. It returns 0 if the text does not have the form of a receipt.
-func ReceiptAddress(text string) queue.Address {
-	const from = (1 + 4*8) / 3 * 4 // The address begins at a group of four characters.
-	var raw [9]byte
-	if len(text) != receiptText {
-		return 0
-	}
-	if n, err := strictBase64.Decode(raw[:], []byte(text[from:from+12])); err != nil || n != len(raw) {
-		return 0
-	}
-	return queue.Address(binary.BigEndian.Uint64(raw[:]))
-}
-
 // strictBase64 refuses bits beyond the last byte.
 var strictBase64 = base64.RawURLEncoding.Strict()
 

@@ -39,7 +39,6 @@ func TestReceiptRoundTrip(t *testing.T) {
 		got, err := s.Decode(text)
 		require.NoError(t, err)
 		require.Equal(t, r, got)
-		require.Equal(t, r.Address, ReceiptAddress(text))
 	})
 }
 
@@ -74,10 +73,8 @@ func FuzzReceiptDecode(f *testing.F) {
 	f.Add("")
 	f.Add(strings.Repeat("A", receiptText))
 	f.Fuzz(func(t *testing.T, text string) {
-		address := ReceiptAddress(text)
 		if r, err := s.Decode(text); err == nil {
 			require.Equal(t, text, s.Encode(r), "one text a receipt")
-			require.Equal(t, r.Address, address)
 		}
 	})
 }

@@ -60,7 +60,7 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 	ok := 0
 	for i, it := range items {
 		if it.Code == code.OK { // The home has checked the MAC, and a second check would cost a twentieth of its CPU.
-			out[i].Address = home.ReceiptAddress(r.Receipts[i])
+			out[i].Address = acceptedAddress(r.Receipts[i])
 		} else if rc, err := p.receipt.Decode(r.Receipts[i]); err == nil {
 			out[i].Address = rc.Address
 		}
