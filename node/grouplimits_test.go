@@ -400,7 +400,8 @@ func TestEveryHostAsksTheHome(t *testing.T) {
 			for _, replica := range m.Placement(q.Shards[0]).Replicas {
 				_, err := f.c.MoveGroup(f.ctx, "calls", "g", replica.HostID, 0)
 				require.NoError(f, err)
-				_, err = f.c.Receive(f.ctx, "calls", "g", client.ReceiveOptions{Partition: new(uint32), Wait: time.Second})
+				poll := client.ReceiveOptions{Partition: new(uint32), Wait: time.Second}
+				_, err = f.c.Receive(f.ctx, "calls", "g", poll)
 				require.NoError(f, err)
 				for i := range f.d.Nodes {
 					for call, g := range f.groupByCall(i + 1) {
