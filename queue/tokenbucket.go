@@ -150,6 +150,23 @@ func (s *QueueStateMachine) HasKeyBuckets(id GroupID) (has bool, err error) {
 	return it.First(), it.Err()
 }
 
+// KeyBuckets lists at most limit token buckets of a group's keys, in the order of their hashes after one.
+func (s *QueueStateMachine) KeyBuckets(id GroupID, after uint64, limit int) (list []TokenBucket, err error) {
+	defer recoverFault(&err)
+	it := openIter(s.shard, appendKey2(nil, kindTokens, uint64(id), after), appendKey1(nil, kindTokens, uint64(id)+1))
+	defer it.Close()
+	list = make([]TokenBucket, 0, min(max(limit, 0), MaxTokenBuckets))
+	for ok := it.First(); ok && len(list) < limit; ok = it.Next() {
+		if hash := lastU64(it.Key()); hash != after {
+			value, err := it.Value()
+			check(err)
+			list = append(list, TokenBucket{Hash: hash})
+			check(list[len(list)-1].decode(value))
+		}
+	}
+	return list, it.Err()
+}
+
 // Holds lists at most limit token buckets of a group that have a hold, in the order of their hashes from one on. A hold
 // may have run out.
 func (s *QueueStateMachine) Holds(id GroupID, from uint64, limit int) (list []TokenBucket, err error) {

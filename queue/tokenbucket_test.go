@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -52,6 +53,23 @@ func TestTokenBucketsKeepTheHighestVersionUntilItsEnd(t *testing.T) {
 		require.NoError(t, m.Check())
 	}
 	m.RequireSame()
+}
+
+func TestKeyBucketsAreListedInPages(t *testing.T) {
+	m := machineForBuckets(t, queue.LevelKeep)
+	var all []queue.TokenBucket
+	for _, hash := range []uint64{0, 1, 7, math.MaxUint64} {
+		all = append(all, queue.TokenBucket{Hash: hash, Version: 1, End: bucketsBegin + 9, HeldUntil: bucketsBegin + 5})
+	}
+	require.Equal(t, code.OK, m.Do(&queue.Expire{Stamp: bucketsBegin, Group: 1, Epoch: 1, Buckets: all}).Code)
+	for after, want := range map[uint64][]queue.TokenBucket{0: all[1:3], 1: all[2:], 8: all[3:], math.MaxUint64: {}} {
+		got, err := m.KeyBuckets(1, after, 2)
+		require.NoError(t, err)
+		require.Equal(t, want, got, "after %d", after)
+	}
+	other, err := m.KeyBuckets(2, 0, 2)
+	require.NoError(t, err)
+	require.Empty(t, other)
 }
 
 func TestHousekeepingRemovesTokenBuckets(t *testing.T) {

@@ -133,7 +133,7 @@ func (t *limiter) set(limits queue.Limits, now time.Duration) {
 		t.supply = nil // place makes the next one.
 	}
 	if key != t.keyPace {
-		t.store.cache = nil
+		t.store.cache, t.store.closed = nil, closedKeys{}
 		t.unknown.fullAt = key.convert(t.keyPace, t.unknown.fullAt, now)
 		for _, b := range t.keys {
 			b.fullAt = key.convert(t.keyPace, b.fullAt, now)
@@ -279,6 +279,7 @@ func (t *limiter) add(key flowKey, now time.Duration) *bucket {
 	b.key, t.keys[key] = key, b
 	t.byEnd.add(b)
 	delete(t.store.cache, key)
+	t.store.closed.forget(key)
 	return b
 }
 

@@ -27,6 +27,7 @@ type bucketReader interface {
 	Meta() queue.Meta
 	TokenBucket(id queue.GroupID, hash uint64) (queue.TokenBucket, error)
 	HasKeyBuckets(id queue.GroupID) (bool, error)
+	KeyBuckets(id queue.GroupID, after uint64, limit int) ([]queue.TokenBucket, error)
 	Holds(id queue.GroupID, from uint64, limit int) ([]queue.TokenBucket, error)
 }
 
@@ -40,6 +41,7 @@ type bucketStore struct {
 	hasKeys bool   // the bucket of some key may be stored
 	clock   moment // relates boot times to stamps
 	cache   map[flowKey]*bucket
+	closed  closedKeys
 	lookAt  time.Duration
 	err     error // of a read that nobody has reported
 }
@@ -72,11 +74,15 @@ func (s *bucketStore) bootOf(at queue.Stamp) time.Duration {
 	return s.clock.now + min(ms(uint64(at-s.clock.stamp)), 2*maxSlack)
 }
 
-// read returns a stored bucket at the present pace. After a change of the rate its spent tokens stay spent, but no
-// longer than the old rate said.
 func (s *bucketStore) read(key flowKey, p pace) (bucket, error) {
 	r, err := s.reader.TokenBucket(s.group, uint64(key))
-	b := bucket{key: key, version: r.Version, heldUntil: s.bootOf(r.HeldUntil), kept: s.bootOf(r.End)}
+	return s.convert(&r, p), err
+}
+
+// convert returns a stored bucket at the present pace. After a change of the rate its spent tokens stay spent, but no
+// longer than the old rate said.
+func (s *bucketStore) convert(r *queue.TokenBucket, p pace) bucket {
+	b := bucket{key: flowKey(r.Hash), version: r.Version, heldUntil: s.bootOf(r.HeldUntil), kept: s.bootOf(r.End)}
 	if r.FullAt > r.At {
 		lacks := p.convert(pace{interval: time.Duration(r.IntervalNs)}, ms(uint64(r.FullAt-r.At)), 0)
 		b.fullAt = s.bootOf(min(r.FullAt, stampAfter(r.At, lacks)))
@@ -84,7 +90,7 @@ func (s *bucketStore) read(key flowKey, p pace) (bucket, error) {
 	if b.heldUntil != 0 {
 		b.hold = &holdOrigin{r.Key, r.Address}
 	}
-	return b, err
+	return b
 }
 
 // record is a bucket as the state gets it.

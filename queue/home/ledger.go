@@ -119,6 +119,8 @@ type Ledger struct {
 	unmet  int           // unmet entries without a live lease
 	shedTo queue.Address // the greatest address that was shed after somebody had the message
 
+	backlogEnd queue.Address // the last address when the scan began at the first message
+
 	disorderSeen uint64
 	delayedSeen  uint64
 	movedSeen    uint64
@@ -147,7 +149,8 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	l.levels.at(0)
 	l.disorderSeen, l.delayedSeen = m.disorder.Load(), l.delayedMark()
 	l.expiredSeen, l.movedSeen = m.expired.Load(), m.moved.Load()
-	m.noteLast(r.Meta().Last)
+	l.backlogEnd = r.Meta().Last
+	m.noteLast(l.backlogEnd)
 	if l.cfg.ByKey() && !l.keyed {
 		l.flows = newFlows()
 	}

@@ -87,6 +87,7 @@ func (l *Ledger) rescan(lv *level) {
 	})
 	lv.waits, l.keyRange = waitList{rereadFrom: lv.waits.rereadFrom}, keyRange{}
 	lv.scan, lv.rescanAfter = l.levels.first, queue.DelayedKey{}
+	l.backlogEnd = l.lastOf(lv)
 	lv.delays.rewind()
 }
 

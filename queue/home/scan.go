@@ -166,10 +166,16 @@ func (l *Ledger) readScan(lv *level, last queue.Address, now time.Duration, stam
 	if err != nil {
 		return err
 	}
-	had := lv.fresh.size
+	had, crosses := lv.fresh.size, l.crossesKeys(lv)
+	if crosses {
+		if err := l.limits.loadClosed(bucketsPerMessage*len(page), l.waitBounds().keys); err != nil {
+			return err
+		}
+	}
 	lv.scansNext = false
 	for i := range page {
 		switch d := &page[i]; {
+		case crosses && l.listHead(&lv.waits, d, now, stamp):
 		case l.keyed:
 			l.scanInOrder(d, now, stamp)
 		case d.Priority == lv.priority && !d.Delayed() && !l.passOver(lv, d, now, stamp):
@@ -184,6 +190,9 @@ func (l *Ledger) readScan(lv *level, last queue.Address, now time.Duration, stam
 		lv.barren = 1
 	default:
 		lv.barren++
+	}
+	if lv.scan > l.backlogEnd {
+		l.limits.store.closed = closedKeys{}
 	}
 	return nil
 }

@@ -109,19 +109,22 @@ func (l *Ledger) spillable(now time.Duration, stamp queue.Stamp) (all []waiting)
 			add(e, e.wake())
 		}
 	}
-	// The time of a key is rounded down, because the key is judged again.
-	opening := func(at time.Duration) queue.Stamp { return stamp + queue.Stamp(max(at-now, 0).Milliseconds()) }
 	for _, e := range l.closed.items {
-		add(e, opening(e.deadline))
+		add(e, openingStamp(e.deadline, now, stamp))
 	}
 	if l.flows != nil {
 		for _, a := range l.flows.closed.items {
-			if until := opening(a.opensAt); a.opensAt != never && until > stamp {
+			if until := openingStamp(a.opensAt, now, stamp); a.opensAt != never && until > stamp {
 				all = append(all, waiting{aside: a, until: until, first: a.first(), size: a.size()})
 			}
 		}
 	}
 	return all
+}
+
+// openingStamp converts the time at which a key opens. It rounds down, because the key is judged again.
+func openingStamp(at, now time.Duration, stamp queue.Stamp) queue.Stamp {
+	return stamp + queue.Stamp(max(at-now, 0).Milliseconds())
 }
 
 // onlyWaits says whether the state has all that the ledger knows of a key.

@@ -32,6 +32,9 @@ func (g *group) trim() {
 	}
 	idle := g.k.o.Boot()-l.picked >= idleAfter && (g.waiters.n == 0 || g.why == paused)
 	shed := idle && l.weight() > l.leased && l.pressure() >= tight
+	if shed {
+		l.limits.store.closed = closedKeys{}
+	}
 	// A wait list is small, and a consumer that polls now and then would never get past its messages without it.
 	switch listed, stamp := l.listedWeight(), g.k.o.Stamp(); {
 	case shed && (listed == 0 || l.pressure() == exhausted && listed > lookAheadKeyed):
@@ -51,7 +54,9 @@ func (g *group) trim() {
 }
 
 // weight is the ledger's memory, counted in tracked messages.
-func (l *Ledger) weight() int { return len(l.tracked) + l.backlogs.weight() + l.listedWeight() }
+func (l *Ledger) weight() int {
+	return len(l.tracked) + l.backlogs.weight() + l.listedWeight() + l.limits.store.closed.weight()
+}
 
 func (l *Ledger) listedWeight() (n int) {
 	for _, lv := range l.levels.inOrder {
