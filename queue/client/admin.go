@@ -91,8 +91,10 @@ func (c *Client) ResetGroup(ctx context.Context, queue, name string, start *tier
 }
 
 // MoveGroup hands a group to another host, in one partition if in names it; the client's next calls follow.
+// A move with an unknown outcome is retried, because a move to the present home changes nothing.
 func (c *Client) MoveGroup(ctx context.Context, queue, name string, toHost uint64, in ...uint32) (*tierqv1.Group, error) {
-	res, err := call(ctx, c, write(false), moveGroup, &tierqv1.MoveGroupRequest{Queue: queue, Name: name, ToHost: toHost, Partition: one(in)})
+	req := &tierqv1.MoveGroupRequest{Queue: queue, Name: name, ToHost: toHost, Partition: one(in)}
+	res, err := call(ctx, c, write(true), moveGroup, req)
 	if err != nil {
 		return nil, err
 	}

@@ -556,6 +556,24 @@ func testUnknownAckIsRepeated(t *testing.T) {
 	requireCode(t, err, code.QuorumLost, code.EffectMaybe)
 }
 
+func TestMoveWithAnUnknownOutcomeIsRepeated(t *testing.T) { fleettest.Run(t, testUnknownMoveIsRepeated) }
+
+func testUnknownMoveIsRepeated(t *testing.T) {
+	for _, fate := range []clienttest.Fate{{LoseAnswer: true}, {Err: code.Maybe(code.QuorumLost, nil, "")}} {
+		f := fleetWithQueue(t, 2)
+		f.SetHook(func(c clienttest.Call) clienttest.Fate {
+			if c.Procedure == "MoveGroup" && c.N == 1 {
+				return fate
+			}
+			return clienttest.Fate{}
+		})
+		g, err := open(t, quick(f.Addrs()...)).MoveGroup(within(t, clienttest.Patience), "q", "g", 2)
+		require.NoError(t, err)
+		require.EqualValues(t, 2, g.HomeHost)
+		require.Equal(t, 2, f.Calls("MoveGroup"))
+	}
+}
+
 // A home that moves while it settles leaves receipts that are good at the next one: they are taken there.
 func TestSettleFollowsAMovedHome(t *testing.T) { fleettest.Run(t, testSettleFollowsAMovedHome) }
 
