@@ -556,7 +556,9 @@ func testUnknownAckIsRepeated(t *testing.T) {
 	requireCode(t, err, code.QuorumLost, code.EffectMaybe)
 }
 
-func TestMoveWithAnUnknownOutcomeIsRepeated(t *testing.T) { fleettest.Run(t, testUnknownMoveIsRepeated) }
+func TestMoveWithAnUnknownOutcomeIsRepeated(t *testing.T) {
+	fleettest.Run(t, testUnknownMoveIsRepeated)
+}
 
 func testUnknownMoveIsRepeated(t *testing.T) {
 	for _, fate := range []clienttest.Fate{{LoseAnswer: true}, {Err: code.Maybe(code.QuorumLost, nil, "")}} {
