@@ -150,7 +150,8 @@ func (s *QueueStateMachine) HasKeyBuckets(id GroupID) (has bool, err error) {
 	return it.First(), it.Err()
 }
 
-// KeyBuckets lists at most limit token buckets of a group's keys, in the order of their hashes after one.
+// KeyBuckets lists at most limit token buckets of a group's keys whose hashes are greater than after, in the order of
+// their hashes. A bucket may have run out.
 func (s *QueueStateMachine) KeyBuckets(id GroupID, after uint64, limit int) (list []TokenBucket, err error) {
 	defer recoverFault(&err)
 	it := openIter(s.shard, appendKey2(nil, kindTokens, uint64(id), after), appendKey1(nil, kindTokens, uint64(id)+1))
