@@ -95,6 +95,7 @@ type link struct {
 	failures int       // since the last answer
 	due      time.Time // Backoff: not before
 	failing  time.Time // the first of these failures
+	failedAt time.Time // the last of them
 	known    bool      // the host has answered at some time
 	denied   int       // AUTH_FAILED in a row
 	fatal    *code.Error
@@ -163,7 +164,7 @@ func (l *link) failed(now time.Time, pause func(n int) time.Duration) (news bool
 	if l.failures == 0 {
 		l.failing = now
 	}
-	l.due = now.Add(pause(l.failures))
+	l.due, l.failedAt = now.Add(pause(l.failures)), now
 	l.failures++
 	return news
 }
@@ -178,11 +179,12 @@ func (l *link) silentSince(due time.Time) {
 }
 
 // unreachable reports whether the host fails, and has either never answered or has failed for longer than patience.
+// A host whose last failure is older than patience deserves another try.
 func (l *link) unreachable(now time.Time, patience time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fails := l.state == Backoff || l.state == Connecting && l.failures > 0 // Some call is nearly always trying again.
-	return fails && (!l.known || now.Sub(l.failing) > patience)
+	return fails && now.Sub(l.failedAt) <= patience && (!l.known || now.Sub(l.failing) > patience)
 }
 
 // renew takes a pause for the first of its row: the host may be back since it began.

@@ -41,6 +41,32 @@ func TestCallIsForwardedByTheHostThatNamesAnUnreachableHome(t *testing.T) {
 	require.Equal(t, other.addr, next.addr, "a dial to the home would only run out of time")
 }
 
+func TestHomeThatFailedLongAgoIsTriedAgain(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := &Client{}
+		c.opts.EnsureDefaults()
+		none := func() time.Duration { return 0 }
+		c.router = newRouter([]string{"home:1", "other:1"}, c.opts.Clock, func(int) time.Duration { return 0 }, none)
+		home, _, _ := c.router.pick(route{}, "")
+		c.router.failed(home) // The client has started before this host.
+		other, _, _ := c.router.pick(route{}, "")
+		next := func() string {
+			call := &tries{c: c, h: how{to: homeOf("q", "g")}, direct: true}
+			require.True(t, call.redirected(other, &code.Error{Code: code.NotOwner, HomeAPI: home.addr}))
+			l, _, _ := c.router.pick(call.h.to, call.avoid)
+			return l.addr
+		}
+		for _, pause := range []time.Duration{homePatience + 1, forwardFor} {
+			<-time.After(pause)
+			require.Equal(t, home.addr, next())
+			require.False(t, c.forwards())
+			c.router.failed(home)
+			require.Equal(t, other.addr, next())
+			require.True(t, c.forwards())
+		}
+	})
+}
+
 func TestRefusedChangeIsNotRepeatedJustBeforeItsDeadline(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := &Client{}
