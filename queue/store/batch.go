@@ -16,6 +16,7 @@ type Batch struct {
 	b     *pebble.Batch
 	// messageBytes counts what was set under MessageKind.
 	messageBytes int
+	disorder     disorder
 }
 
 func newBatch(h *Shard, b *pebble.Batch) *Batch { return &Batch{shard: h, space: h.space.Load(), b: b} }
@@ -38,6 +39,7 @@ func (b *Batch) SetFunc(key []byte, n int, fill func(dst []byte)) {
 func (b *Batch) beginSet(key []byte, n int) *pebble.DeferredBatchOp {
 	op := b.b.SetDeferred(prefixLen+len(key), n)
 	b.space.put(op.Key, key)
+	b.disorder.note(op.Key)
 	b.messageBytes += messageBytes(key, n)
 	return op
 }
@@ -46,6 +48,7 @@ func (b *Batch) beginSet(key []byte, n int) *pebble.DeferredBatchOp {
 func (b *Batch) Delete(key []byte) {
 	op := b.b.DeleteDeferred(prefixLen + len(key))
 	b.space.put(op.Key, key)
+	b.disorder.note(op.Key)
 	must(op.Finish())
 }
 
@@ -53,6 +56,7 @@ func (b *Batch) Delete(key []byte) {
 // the memtable a little: remove a few known keys one by one, and many by range.
 func (b *Batch) DeleteRange(lower, upper []byte) {
 	lo, up := b.space.bounds(lower, upper)
+	b.disorder.ranged = true
 	must(b.b.DeleteRange(lo, up, nil))
 }
 

@@ -81,6 +81,9 @@ func (h *Shard) Commit(b *Batch) error {
 		return b.Close()
 	}
 	h.store.busy.wrote(b.space, b.messageBytes)
+	if b.disorder.worthSorting(b.Bytes()) {
+		b.b = sorted(h.store.db, b.b)
+	}
 	if err := h.commitLocked(b.take()); err != nil {
 		return fmt.Errorf("commit to shard %d: %w", h.id, err)
 	}
