@@ -13,6 +13,7 @@ import (
 // the group's. Per address: AckDone, AckAlready, AckUnknown (not the group's), AckDead (a dead letter whose export
 // has begun; an ack of any other dead letter removes it: acked wins).
 // It counts as purged; before format level 3 as acked.
+// A parked message that every group has finished is deleted, unless the Ack is dense (leavesParked).
 //
 // Version 1: as above. Version 2 also stores token buckets.
 func (t *tx) ack(c *Ack, r *Result) {
@@ -28,12 +29,30 @@ func (t *tx) ack(c *Ack, r *Result) {
 		n += int(x.Last-x.First) + 1
 		t.lives.touched.add(x.First, x.Last)
 	}
+	a.leavesParked = t.leavesParked(c.Ranges, n)
 	r.Acks = make([]AckState, 0, n)
 	for _, x := range c.Ranges {
 		for at := x.First; at <= x.Last; at++ {
 			r.Acks = append(r.Acks, a.ack(at))
 		}
 	}
+}
+
+// leastDenseAck is the number of addresses from which on an Ack can be dense. Part of the format.
+const leastDenseAck = 64
+
+// leavesParked says whether an Ack of n addresses leaves its parked messages to the collection, which removes them
+// together with those of the following Acks, in order of address. That pays only if the Ack is dense: it has an
+// address for each bucket that it spans, because the collection looks at all of those buckets.
+func (t *tx) leavesParked(ranges []AddressRange, n int) bool {
+	if t.meta.FormatLevel < LevelKeep || n < leastDenseAck {
+		return false
+	}
+	first, last := MaxAddress, Address(0)
+	for _, r := range ranges {
+		first, last = min(first, r.First), max(last, r.Last)
+	}
+	return bucketOf(last)-bucketOf(first) < uint64(n)
 }
 
 // fenced returns the group to be changed by a command of its home, or nil and the refusal.
@@ -59,6 +78,8 @@ type finisher struct {
 	dead   keyCursor
 	parked keyCursor
 	unseen keyCursor
+
+	leavesParked bool
 }
 
 func newFinisher(t *tx, g *group) *finisher {
@@ -91,7 +112,7 @@ func (f *finisher) ack(a Address) AckState {
 	if !f.g.owns(a, f.t.meta.Last) {
 		return AckUnknown
 	}
-	if f.t.isFinished(f.g, a) {
+	if f.t.readAround(f.g, a); f.t.isFinished(f.g, a) {
 		return AckAlready
 	}
 	if f.dead.has(a) {
@@ -122,7 +143,7 @@ func (f *finisher) countPurge() {
 func (f *finisher) finish(a Address) {
 	f.forget(a)
 	f.t.finish(f.g, a)
-	if f.parked.has(a) {
+	if (!f.leavesParked || f.dead.has(a)) && f.parked.has(a) {
 		f.t.releaseParked(a, f.parked.value())
 	} else {
 		f.t.mayBeFinished(a, a)

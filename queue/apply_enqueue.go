@@ -63,6 +63,7 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		r.Code = code.QueueRetired
 		return
 	}
+	t.s.dedupFilter.step(t.s.shard)
 	t.unmatched = t.findUnmatched(c)
 	others, free := t.roomForLetters(c)
 	if t.r == t.b && t.s.needsRoom(c) && !t.makeRoom(others) {
@@ -328,8 +329,9 @@ func (e *enqueuer) dedup(h dedupHash) (Address, bool) {
 // lookUpDedup reads the store once for a message, although classify and remember both ask.
 func (e *enqueuer) lookUpDedup(h dedupHash) (dedupValue, bool) {
 	if l := &e.lookup; !l.valid || l.hash != h {
-		l.value, l.found = e.storedDedup(h)
-		l.hash, l.valid = h, true
+		if *l = (dedupLookup{hash: h, valid: true}); e.s.dedupFilter.mayHave(h) {
+			l.value, l.found = e.storedDedup(h)
+		}
 	}
 	return e.lookup.value, e.lookup.found
 }
@@ -347,6 +349,7 @@ func (e *enqueuer) remember(h dedupHash, a Address, window Stamp) {
 		e.dropUnseen(old.address)
 	} else {
 		e.newDedups++
+		e.s.dedupFilter.add(h)
 	}
 	e.lookup.valid = false
 	e.markUnseen(a)

@@ -316,10 +316,7 @@ func (t *tx) moveLine(to Address) {
 	for _, id := range t.liveGroups() {
 		to = min(to, t.group(id).wm.Floor())
 	}
-	if t.gone == nil {
-		t.gone = s.clone()
-	}
-	t.trimRanges(t.gone, to)
+	t.trimRanges(t.editGone(), to)
 }
 
 // storedAbove counts the stored messages above an address.

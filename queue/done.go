@@ -14,8 +14,8 @@ func (r laneRange) covers(a Address) bool { return r.last != 0 && r.first <= a &
 // rangeSet is a set of addresses as ranges of lanes, stored under done keys; set 0 is what exists no more, the
 // others are what a group has finished above its watermark.
 //
-// Only the greatest range of each lane and at most twice maxNear below it are in memory, so memory does not grow with
-// the number of holes. A set is changed by one tx, on a copy (clone), and is immutable once that tx is committed.
+// Only the greatest range of each lane and a bounded number below it are in memory (near.go), so memory does not grow
+// with the number of holes. A set is changed by one tx, on a copy (clone), and is immutable once that tx is committed.
 //
 // Invariants: (1) ranges of a lane are disjoint and at least one free position lies between two of them; (2) stored
 // is what the set holds, once flush has written the dirty tops; (3) near and far are what is stored, in their bounds.
@@ -132,7 +132,9 @@ func (c *rangeCursor) covering(s *rangeSet, a Address) (laneRange, bool) {
 	if c.it == nil {
 		c.it = openIter(c.r, appendKey1(nil, kindDone, uint64(s.id)), appendKey1(nil, kindDone, uint64(s.id)+1))
 	}
-	if c.it.SeekLTFrom(appendDoneKey(c.key[:0], s.id, l, a+1), appendDoneKey(c.from[:0], s.id, l, s.low[l])) && int(c.it.Key()[9]) == l {
+	above := appendDoneKey(c.key[:0], s.id, l, a+1)
+	follows := c.at[l].last != 0 && a == c.at[l].last+lanes // and so is free, by invariant 1
+	if !follows && c.it.SeekLTFrom(above, appendDoneKey(c.from[:0], s.id, l, s.low[l])) && int(c.it.Key()[9]) == l {
 		if r := rangeAt(c.it); r.covers(a) {
 			c.at[l] = r
 			return r, true
@@ -140,8 +142,10 @@ func (c *rangeCursor) covering(s *rangeSet, a Address) (laneRange, bool) {
 	}
 	// Below the top there is a next range, though it may be the top itself and unwritten.
 	end := s.top[l].first
-	if c.it.SeekGE(appendDoneKey(c.key[:0], s.id, l, a+1)) && int(c.it.Key()[9]) == l {
-		end = min(end, Address(lastU64(c.it.Key())))
+	if c.it.SeekGE(above) && int(c.it.Key()[9]) == l {
+		if r := rangeAt(c.it); r.first < end {
+			c.at[l], end = r, r.first
+		}
 	}
 	check(c.it.Err())
 	c.free[l] = laneRange{a, end - lanes}

@@ -85,6 +85,7 @@ func (t *tx) forgetDedups() {
 			t.b.Delete(key)
 			t.b.Delete(appendDedupKey(t.key[:0], h))
 			t.newDedups--
+			s.dedupFilter.remove(h)
 		})
 	}
 }

@@ -101,11 +101,14 @@ func (t *tx) fillGone(from, end Address) {
 }
 
 // addGone adds a range of which the gone set has nothing.
-func (t *tx) addGone(r laneRange) {
+func (t *tx) addGone(r laneRange) { t.addRange(t.editGone(), r) }
+
+// editGone returns the copy of the gone set that this command changes.
+func (t *tx) editGone() *rangeSet {
 	if t.gone == nil {
 		t.gone = t.s.gone.clone()
 	}
-	t.addRange(t.gone, r)
+	return t.gone
 }
 
 // vanish records that an address exists for nobody any more. Every group that owns the address has finished it.

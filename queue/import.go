@@ -214,7 +214,7 @@ func (s *QueueStateMachine) deriveLocked(allDedups bool) {
 	}
 	s.producers = make(map[Producer]*producerValue)
 	s.dedupFrom, s.opFrom, s.tokensFrom, s.useFrom = 0, 0, 0, 0
-	s.tail = bucketCount{}
+	s.tail, s.dedupFilter = bucketCount{}, dedupFilter{}
 	s.aged = agedBounds{}
 	s.expiry.reset(s.meta.unreadTo())
 }

@@ -5,6 +5,9 @@ import "slices"
 // maxNear bounds the ranges of a lane that are in memory below the greatest one: at most 1 KiB a lane.
 var maxNear = 64 // tests lower it
 
+// nearShares is how many times maxNear the near lists of one lane may grow by, in all sets of a shard together.
+const nearShares = 32
+
 // nearRanges are the ranges of one lane just below its greatest one: those that acks meet. They are in memory
 // because a search in the store walks over every version and every deletion of what lies between, since the last
 // flush: with one message stuck, that is whatever was finished above it.
@@ -13,10 +16,12 @@ var maxNear = 64 // tests lower it
 // unless it is the lane's greatest one.
 //
 // A second list, the far one, follows acks that fill holes much further down, as each priority of a backlog does.
+// Acks that jump about, as those of random delays do, gain nothing from it, so they make the near list longer.
 type nearRanges struct {
 	list []laneRange
 	from Address
 	end  Address // of a far list: it has only the ranges that begin below
+	more int     // of a near list: how many ranges it may have beyond maxNear
 }
 
 // search returns the place of the first range that begins above a.
@@ -44,6 +49,9 @@ func (w *nearLanes) of(l int) nearRanges {
 	return w.all[l]
 }
 
+// spareRanges is the room that the copy of a list has for the ranges of one command.
+const spareRanges = 8
+
 // own makes a lane's list one that may be changed.
 func (w *nearLanes) own(l int) *nearRanges {
 	if w.owned == 0 {
@@ -56,7 +64,7 @@ func (w *nearLanes) own(l int) *nearRanges {
 	n := &w.all[l]
 	if w.owned&(1<<l) == 0 {
 		w.owned |= 1 << l
-		n.list = slices.Clone(n.list)
+		n.list = append(make([]laneRange, 0, len(n.list)+spareRanges), n.list...)
 	}
 	return n
 }
@@ -73,8 +81,8 @@ func (w *nearLanes) keep(l int, r laneRange, low Address) {
 		return
 	}
 	n.list = slices.Insert(n.list, i, r)
-	if len(n.list) > maxNear {
-		n.list = slices.Delete(n.list, 0, len(n.list)/2)
+	if len(n.list) > maxNear+n.more {
+		n.list = slices.Delete(n.list, 0, (maxNear+1)/2)
 		n.from = n.list[0].first
 	}
 }
@@ -84,7 +92,9 @@ func (w *nearLanes) drop(l int, first, last Address) {
 	n := w.of(l)
 	if i, j := n.search(first-1), n.search(last); i < j {
 		n := w.own(l)
-		n.list = slices.Delete(n.list, i, j)
+		if n.list = slices.Delete(n.list, i, j); len(n.list) == 0 {
+			n.list, n.more = nil, 0
+		}
 	}
 }
 
@@ -97,6 +107,30 @@ func (s *rangeSet) nearAt(l int, a Address) (n nearRanges, i int, known bool) {
 	n = s.far.of(l)
 	i = n.search(a)
 	return n, i, a < n.end && (i > 0 || n.from <= s.low[l])
+}
+
+// knows says whether memory has the ranges around a position.
+func (s *rangeSet) knows(a Address) bool {
+	l := laneOf(a)
+	if a >= s.top[l].first {
+		return true
+	}
+	_, _, known := s.nearAt(l, a)
+	return known
+}
+
+// readAround brings the ranges around an address into memory: those of an edited group, and those of the gone set.
+func (t *tx) readAround(g *group, a Address) {
+	l := laneOf(a)
+	if a < g.next[l] {
+		return
+	}
+	if !g.done.knows(a) {
+		t.readFar(g.done, l, a)
+	}
+	if !t.goneSet().knows(a) {
+		t.readFar(t.editGone(), l, a)
+	}
 }
 
 // nearBelow finds the range with the greatest first position at or below a, if memory can tell; found is false if
@@ -143,9 +177,13 @@ func (s *rangeSet) dropBelow(l int, a Address) {
 // readFar moves a lane's far list to a position below its greatest range: it reads the range before that position, and
 // some after it. The batch must be an indexed one.
 func (t *tx) readFar(s *rangeSet, l int, a Address) {
-	n := s.far.own(l)
+	n, reach := s.far.own(l), Address(4*maxNear*lanes)
+	if n.end != 0 && (a < n.end || a > n.end+reach) {
+		near := s.near.own(l)
+		near.more = min(near.more+maxNear, maxNear*nearShares/(1+len(t.s.ids)))
+	}
 	// The end also bounds the deleted keys that the read walks over.
-	*n = nearRanges{list: n.list[:0], end: min(a+Address(4*maxNear*lanes), s.top[l].first)}
+	*n = nearRanges{list: n.list[:0], end: min(a+reach, s.top[l].first)}
 	it := openIter(t.r, appendDoneKey(nil, s.id, l, min(s.low[l], a)), appendDoneKey(nil, s.id, l, n.end))
 	defer it.Close()
 	ok := it.SeekLT(appendDoneKey(t.key[:0], s.id, l, a))

@@ -121,6 +121,7 @@ type messageWalk struct {
 	s       *QueueStateMachine
 	started bool
 	inline  keyCursor
+	parked  keyCursor
 }
 
 // Messages implements Reader.
@@ -135,17 +136,25 @@ func (w *messageWalk) Message(a Address) (m StoredMessage, ok bool, err error) {
 	defer recoverFault(&err)
 	if w.inline.r == nil {
 		w.inline = keyCursor{r: w.s.shard, prefix: []byte{kindMessage}, some: true}
+		w.parked = keyCursor{r: w.s.shard, prefix: []byte{kindParked}, some: true, reach: lookupReach}
 	}
-	if !w.inline.has(a) {
-		return w.s.Message(a) // parked, gone, or younger than the iterator
+	switch {
+	case w.inline.has(a):
+		m, err = readMessage(a, false, w.inline.value())
+	case w.parked.has(a):
+		m, err = readMessage(a, true, w.parked.value())
+	default:
+		return w.s.Message(a) // gone, or younger than the iterators
 	}
-	m, err = readMessage(a, false, w.inline.value())
 	w.s.lengthen(&m)
 	return m, err == nil, err
 }
 
 // Close implements MessageReader.
-func (w *messageWalk) Close() { w.inline.close() }
+func (w *messageWalk) Close() {
+	w.inline.close()
+	w.parked.close()
+}
 
 // Finished implements Reader.
 func (s *QueueStateMachine) Finished(id GroupID, a Address) (finished bool, err error) {

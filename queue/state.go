@@ -83,6 +83,7 @@ type QueueStateMachine struct {
 	tail      bucketCount // a count record that is up to date, if known: that of the newest messages, mostly
 	// Lower bounds of the least expiry of dedup ids, operations and token buckets, and of the oldest use of a producer.
 	dedupFrom, opFrom, tokensFrom, useFrom Stamp
+	dedupFilter                            dedupFilter
 	// last is the applied event of the last command.
 	last   Applied
 	broken error
