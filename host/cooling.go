@@ -209,7 +209,7 @@ func (c *cooler) rest(p catalog.Placement, run *running, touched time.Duration) 
 		return peer.RestBusy, 0
 	}
 	rest := peer.RestWilling
-	if idle >= c.idleTime(run.shard) {
+	if idle >= c.idleTime(run.shard) || idle >= wakeWorth && isUnused(run) {
 		rest = peer.RestWanted
 	}
 	if run.witness {
@@ -223,6 +223,13 @@ func (c *cooler) rest(p catalog.Placement, run *running, touched time.Duration) 
 		return peer.RestBusy, 0
 	}
 	return rest, due
+}
+
+// isUnused says whether a shard has never had a message, and has no group. It runs only because it was created before
+// the fleet let shards go cold: a later shard would be unborn.
+func isUnused(run *running) bool {
+	state, ok := run.state.get()
+	return ok && state.Meta().Last == 0 && len(state.Groups()) == 0
 }
 
 // hasAppliedAll says whether a replica's whole log is committed, and its state has every command of that log.

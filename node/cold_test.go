@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
@@ -456,4 +457,22 @@ func coldStorm(f *faultFleet) {
 	for _, next := range streams {
 		require.Empty(f, next())
 	}
+}
+
+func TestUnusedPartitionGoesColdEarly(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: func(c *Config) {
+			c.Cold.Above, c.Cold.After = 4, time.Hour
+		}}, 4*time.Minute)
+		f.createGroup("q")
+		unused := f.createQueue("unused", queue.QueueOptions{}).Partitions[0].Shard
+		isCold := func(shard uint64) bool { return f.nodes[0].raft.Cold().Is(shard) }
+		require.False(t, isCold(unused), "a small fleet starts its shards")
+		for i := range 4 {
+			f.createQueue(fmt.Sprint("later-", i), queue.QueueOptions{})
+		}
+		f.eventually("the unused partition goes cold", func() bool { return isCold(unused) })
+		require.False(t, isCold(f.shard), "a partition with a group waits for cold.after")
+		f.send("unused", 1, queue.Message{})
+	})
 }
