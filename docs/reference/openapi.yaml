@@ -118,6 +118,10 @@ paths:
           in: query
           description: In a group with key batches, return only one message of each key.
           schema: {type: boolean, default: false}
+        - name: max_per_key
+          in: query
+          description: In a group with key batches, return at most this many messages of each key.
+          schema: {type: integer, minimum: 1}
         - name: keep_turn
           in: query
           description: In a group with key batches, do not move these keys behind the other waiting keys.
@@ -143,7 +147,7 @@ paths:
           schema: {type: boolean, default: false}
         - name: patient
           in: query
-          description: Let the ack wait up to 20 ms, so that it shares a write with other acks.
+          description: Let the ack wait up to 50 ms, so that it shares a write with other acks.
           schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}

@@ -220,8 +220,9 @@ type Receive struct {
 	QueueID *atomic.Uint64
 	// Held counts the receipts that the calling stream remembers.
 	Held int
-	// KeepTurn and OnePerKey are as in tierqv1.ReceiveRequest.
+	// KeepTurn, OnePerKey and MaxPerKey are as in tierqv1.ReceiveRequest.
 	KeepTurn, OnePerKey bool
+	MaxPerKey           uint32
 }
 
 // Delivery is one message handed out.

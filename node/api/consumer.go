@@ -191,6 +191,9 @@ func (c *consumer) push(ctx context.Context) error {
 		}
 		c.mu.Lock()
 		r.Held = len(c.held)
+		if c.handlers > 0 && !r.OnePerKey {
+			r.MaxPerKey = uint32(max(1, c.window/c.handlers))
+		}
 		c.mu.Unlock()
 		r.Max = min(n, pushBatch)
 		r.MaxBytes = min(b, empty.payloadRoom(r.Max))

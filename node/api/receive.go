@@ -63,7 +63,7 @@ func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
 	r := Receive{
 		Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Max: int(m.GetMaxMessages()), MaxBytes: int(m.GetMaxBytes()),
 		Wait: defaultWait, Consumer: m.GetConsumer(), MinIndex: queue.Index(m.GetMinIndex()),
-		KeepTurn: m.GetKeepTurn(), OnePerKey: m.GetOnePerKey(),
+		KeepTurn: m.GetKeepTurn(), OnePerKey: m.GetOnePerKey(), MaxPerKey: m.GetMaxPerKey(),
 	}
 	if r.Max == 0 {
 		r.Max = 1

@@ -57,6 +57,26 @@ func (b *backlog) pass(j *job, acked bool, now time.Time) (later []*job) {
 	return later
 }
 
+// passEarly gives j's turn to the next message of its key batch, if that message waits. A message that has come again
+// does not belong to the batch.
+func (b *backlog) passEarly(j *job, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	line := b.turns.lines[j.key]
+	if len(line) == 0 || line[0].Address <= j.Address {
+		return
+	}
+	if j.batch == nil {
+		j.batch = new(keyBatch)
+	}
+	j.batch.unanswered.Add(1)
+	j.passed, line[0].batch = true, j.batch
+	for _, next := range line[:min(2, len(line))] { // A line that moves has not waited too long.
+		next.came = now
+	}
+	b.pushLocked(b.turns.pass(j))
+}
+
 // takeFollowers takes out the later messages of j's key. The turn stays with j.
 func (b *backlog) takeFollowers(j *job) []*job {
 	b.mu.Lock()

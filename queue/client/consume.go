@@ -19,7 +19,7 @@ import (
 // without counting.
 //
 // In a queue with key order, a key's next message reaches a Handler only when the ack of the message before it is
-// answered.
+// answered, unless ConsumeOptions.KeyBatches is set.
 //
 // If a Handler panics or calls runtime.Goexit, its message is nacked with that as the reason and the consumer goes on.
 // The stack goes to Options.Logger, or without one to the standard log.
@@ -50,16 +50,21 @@ type ConsumeOptions struct {
 	// Concurrency is how many handlers run at once. Defaults to 1.
 	Concurrency int
 	// MaxInFlight bounds the messages that are leased at once, in all partitions together: those that handlers work
-	// on, and those that are fetched ahead. Defaults to 256, and is raised to Concurrency. Ahead can lower the bound
-	// further. If you set MaxInFlight and leave Ahead at 0, only MaxInFlight applies.
+	// on, and those that are fetched ahead. It is raised to Concurrency, and Ahead can lower the bound. If you set
+	// MaxInFlight and leave Ahead at 0, only MaxInFlight applies. The default is 256, and grows up to 2,048 while the
+	// handlers finish that many messages in a tenth of Ahead.
 	MaxInFlight int
 	// Ahead bounds the messages that are fetched ahead: as many as the handlers finish in this time at their recent
 	// speed, and none at the start. A message that waits for twice this time goes back to the group, and uses no
 	// attempt. Defaults to 250 ms, unless MaxInFlight is set. A value below 0 means no such bound.
 	Ahead time.Duration
 	// MaxInFlightBytes bounds the bodies and keys of the messages that are fetched ahead. A single message may be
-	// larger. Defaults to 2 MiB.
+	// larger. Defaults to 2 MiB, and grows up to 16 MiB with the default of MaxInFlight.
 	MaxInFlightBytes int
+	// KeyBatches runs a key's messages one after the other without waiting for each ack, in a queue with key order
+	// whose group has key batches. After a crash of the consumer or of the home, the messages from the first one
+	// without a confirmed ack on come again, in order, even if their handlers had finished.
+	KeyBatches bool
 	// Wait is the length of a long poll, which is used if a proxy cannot stream. Defaults to 5 s; at most 20 s.
 	Wait time.Duration
 	// Lease overrides the group's lease.
@@ -77,11 +82,17 @@ type ConsumeOptions struct {
 	// OnSettled, if set, hears of every message that was settled; it must not block. A panic in it is only logged.
 	// A settle that fails is also a warning to Options.Logger. Without either, the warning goes to the standard log.
 	OnSettled func(d *Delivery, s Settled)
+
+	// The window, and its bytes, are the defaults, which grow for quick handlers.
+	grows, growsBytes bool
 }
 
 const (
-	defaultWindow = 256
-	defaultAhead  = 250 * time.Millisecond
+	defaultWindow      = 256
+	defaultWindowBytes = 2 << 20
+	// quickWindow is the default window of the quickest handlers. With defaultWindow they would wait for the network.
+	quickWindow  = 2048
+	defaultAhead = 250 * time.Millisecond
 )
 
 func (o *ConsumeOptions) ensureDefaults() {
@@ -89,10 +100,13 @@ func (o *ConsumeOptions) ensureDefaults() {
 	if o.MaxInFlight > 0 && o.Ahead == 0 {
 		o.Ahead = -1
 	}
+	if o.MaxInFlight == 0 && o.Ahead >= 0 {
+		o.MaxInFlight, o.grows, o.growsBytes = quickWindow, true, o.MaxInFlightBytes == 0
+	}
 	orInt(&o.MaxInFlight, defaultWindow)
 	o.MaxInFlight = max(o.MaxInFlight, o.Concurrency)
 	orDuration(&o.Ahead, defaultAhead)
-	orInt(&o.MaxInFlightBytes, 2<<20)
+	orInt(&o.MaxInFlightBytes, defaultWindowBytes)
 	orDuration(&o.Wait, defaultWait)
 	orDuration(&o.DrainTimeout, 30*time.Second)
 	orDuration(&o.AckTimeout, 30*time.Second)
@@ -151,6 +165,8 @@ type job struct {
 	came    time.Time
 	ordered bool // it has a key, in a queue with key order
 	key     orderKey
+	batch   *keyBatch // nil unless it follows, or is followed by, a message without waiting for an ack
+	passed  bool      // it has passed its key's turn on before its ack was answered
 
 	// Guarded by the leases' mu.
 	due  time.Time // when its lease is to be lengthened
@@ -201,7 +217,9 @@ func (l *consumer) partitions(ctx context.Context) (uint32, error) {
 		at, err := l.c.locateBy(ctx, l.watched(read(route{})), l.queue)
 		switch {
 		case err == nil:
-			l.ordered = at.ordered
+			if l.ordered = at.ordered; l.group == "" && at.partitions == 1 {
+				l.c.router.preferLeader(homeOf(l.queue, l.group))
+			}
 			if p := l.c.placerOf(l.queue); p != nil {
 				return p.know(at), nil
 			}
@@ -231,10 +249,13 @@ func (l *consumer) makeLanes(n int) {
 func (l *consumer) divide() time.Duration {
 	total := l.pace.wanted()
 	orders, again := l.shares.plan(total, l.c.opts.Clock.Now())
-	lanes := l.allLanes()
+	lanes, bytes := l.allLanes(), l.o.MaxInFlightBytes
+	if l.o.growsBytes && total > max(defaultWindow, l.o.Concurrency) {
+		bytes = bytes / defaultWindow * min(total, quickWindow)
+	}
 	for _, o := range orders {
 		lane := lanes[o.lane]
-		if s := lane.resize(o.window, max(l.o.MaxInFlightBytes/total*o.window, 1), o.confirm); s != nil {
+		if s := lane.resize(o.window, max(bytes/total*o.window, 1), o.confirm); s != nil {
 			l.pace.calls.Go(func() { lane.grow(s) }) // a host that takes nothing holds up its lane only
 		}
 	}

@@ -34,6 +34,8 @@ type ReceiveOptions struct {
 	Partition *uint32
 	// OnePerKey takes one message of each key, even in a group with key batches.
 	OnePerKey bool
+	// MaxPerKey bounds each key batch; 0 means no bound.
+	MaxPerKey int
 }
 
 const defaultWait = 5 * time.Second
@@ -74,7 +76,7 @@ func (c *Client) receiveAs(ctx context.Context, h how, ask receiveCall, partitio
 	req := &tierqv1.ReceiveRequest{
 		Queue: to.queue, Partition: partition, Group: to.group, MaxMessages: uint32(max(o.Max, 0)), MaxBytes: uint32(max(o.MaxBytes, 0)),
 		WaitMs: proto.Uint32(uint32(wireMillis(o.Wait))), Consumer: o.Consumer, MinIndex: o.MinIndex,
-		OnePerKey: o.OnePerKey,
+		OnePerKey: o.OnePerKey, MaxPerKey: uint32(min(max(o.MaxPerKey, 0), maxReceipts)),
 	}
 	if o.Lease > 0 {
 		req.LeaseMs = proto.Uint64(wireMillis(o.Lease))

@@ -116,10 +116,14 @@ func next[T any](t *testing.T, values <-chan T) (v T) {
 }
 
 func TestKeyBatchesReachHandlersInOrder(t *testing.T) {
-	fleettest.Run(t, testKeyBatchesReachHandlersInOrder)
+	fleettest.Run(t, func(t *testing.T) { testKeyBatchesReachHandlersInOrder(t, false) })
 }
 
-func testKeyBatchesReachHandlersInOrder(t *testing.T) {
+func TestKeyBatchesWithoutWaitingReachHandlersInOrder(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) { testKeyBatchesReachHandlersInOrder(t, true) })
+}
+
+func testKeyBatchesReachHandlersInOrder(t *testing.T, batches bool) {
 	h := nodetest.New(t)
 	hosts := map[string]func(*http.Request) *http.Response{
 		"streams": unchanged, "older": asOlderHost, "polls": withoutStreams,
@@ -142,6 +146,9 @@ func testKeyBatchesReachHandlersInOrder(t *testing.T) {
 				var running sync.Mutex
 				runs, failed := make(chan string, 100), false
 				o := client.ConsumeOptions{Concurrency: 4, MaxInFlight: 8, Wait: 50 * time.Millisecond}
+				if batches {
+					o.KeyBatches, o.MaxInFlight = true, 40
+				}
 				c := open(t, proxied(t, h, edit))
 				stop := work(h, c, queue, o, func(_ context.Context, d *client.Delivery) error {
 					if !assert.True(t, running.TryLock(), "two messages of the key run at once") {

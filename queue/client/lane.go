@@ -265,7 +265,7 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 	start := &tierqv1.ConsumeStart{
 		Queue: n.l.queue, Partition: proto.Uint32(n.number), Group: n.l.group, Consumer: n.l.o.Consumer,
 		WindowMessages: messages, WindowBytes: bytes, Handlers: uint32(n.l.o.Concurrency), Forward: c.forwards(),
-		OnePerKey: true,
+		OnePerKey: !n.l.usesKeyBatches(),
 	}
 	if n.l.o.Lease > 0 {
 		start.LeaseMs = proto.Uint64(wireMillis(n.l.o.Lease))
@@ -375,7 +375,11 @@ func (n *lane) free(j *job) {
 		n.older--
 		n.olderB -= j.size
 	}
+	idle := n.held == 0
 	n.mu.Unlock()
+	if idle && n.l.ordered {
+		n.acks.endGathering()
+	}
 	n.l.shares.freed(int(n.number))
 	n.tellRoom()
 	if older && s != nil {
@@ -524,10 +528,15 @@ func (n *lane) poll(ctx context.Context, until time.Time) (worked bool, err erro
 // attempt.
 func (n *lane) pollOnce(ctx context.Context, free, bytes uint32) error {
 	defer n.used()
-	o, c := &n.l.o, n.l.c
+	o, c, perKey := &n.l.o, n.l.c, 0
+	if n.l.usesKeyBatches() { // The other handlers need keys too.
+		n.mu.Lock()
+		perKey = max(1, n.window/o.Concurrency)
+		n.mu.Unlock()
+	}
 	res, err := c.receiveAs(ctx, how{to: n.route(), tryIn: c.consumers.closing}, receiveStub, &n.number, ReceiveOptions{
 		Max: min(int(free), maxReceipts), MaxBytes: int(bytes), Wait: o.Wait, Lease: o.Lease, Consumer: o.Consumer,
-		OnePerKey: true,
+		OnePerKey: !n.l.usesKeyBatches(), MaxPerKey: perKey,
 	})
 	n.take(nil, res.GetMessages())
 	return err

@@ -16,8 +16,9 @@ import (
 func (l *consumer) handle(ctx context.Context, j *job) {
 	hctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if !l.leases.begin(j, cancel) {
+	if !l.leases.begin(j, cancel) || j.batch.hasFailed() {
 		// It was lost while it waited, and comes again. The home is told all the same: it counts in the stream's window.
+		l.leases.drop(j)
 		call, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
 		defer cancel()
 		_, _ = j.lane.settle(call, &settling{kind: "release"}, []string{j.Receipt})
@@ -93,6 +94,9 @@ func (l *consumer) settle(j *job, s *settling) {
 	if j.ordered {
 		l.giveBackNow(l.backlog.takeFollowers(j))
 	}
+	if !j.batch.confirmed() { // An earlier message comes again, so j must too.
+		s = releasing()
+	}
 	held := l.takeHeld(j, s.hold) // They go back after the hold is in force.
 	ctx, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
 	defer cancel()
@@ -147,7 +151,11 @@ func (l *consumer) acked(js []*job, rs []Settled) {
 		var later []*job
 		now := l.c.opts.Clock.Now()
 		for i, j := range js {
-			later = append(later, l.backlog.pass(j, i < len(rs) && rs[i].Err == nil, now)...)
+			if acked := i < len(rs) && rs[i].Err == nil; j.passed {
+				j.batch.answered(acked)
+			} else {
+				later = append(later, l.backlog.pass(j, acked, now)...)
+			}
 		}
 		l.giveBackNow(later)
 	}

@@ -58,6 +58,9 @@ func (p *pace) wantedLocked(now time.Time) int {
 		}
 	}
 	ahead := float64(free) * float64(o.Ahead) / float64(p.each)
+	if o.grows {
+		ahead = min(ahead, max(ahead/10, float64(defaultWindow-o.Concurrency)))
+	}
 	return o.Concurrency + int(min(ahead, float64(o.MaxInFlight-o.Concurrency)))
 }
 
@@ -71,7 +74,7 @@ func (p *pace) begin(handler int) {
 
 // end says that it has finished, and settled, its message.
 func (p *pace) end(handler int) {
-	if p.l.o.Ahead < 0 {
+	if p.l.o.Ahead < 0 && !p.l.ordered {
 		return
 	}
 	now := p.l.c.opts.Clock.Now()
@@ -89,10 +92,17 @@ func (p *pace) end(handler int) {
 	}
 }
 
+// quick says whether a handler usually takes less than d.
+func (p *pace) quick(d time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.each > 0 && p.each < d
+}
+
 // retargetLocked takes up what is wanted now if that differs enough to tell the hosts.
 func (p *pace) retargetLocked(now time.Time) bool {
 	wanted, o := p.wantedLocked(now), &p.l.o
-	bound := wanted == o.Concurrency || wanted == o.MaxInFlight
+	bound := wanted == o.Concurrency || wanted == o.MaxInFlight || o.grows && wanted == defaultWindow
 	if wanted == p.target || !bound && wanted < p.target+p.target/4 && wanted > p.target-p.target/4 {
 		return false
 	}

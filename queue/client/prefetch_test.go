@@ -27,14 +27,18 @@ func (p *pace) work(clock *fakeClock, handler, n int, d time.Duration) {
 func TestPaceFollowsHandlers(t *testing.T) {
 	p, clock := paced(ConsumeOptions{Concurrency: 2})
 	require.Equal(t, 2, p.target, "nothing is known yet")
-	p.work(clock, 0, 1, 100*time.Microsecond)
+	p.work(clock, 0, 1, 500*time.Microsecond)
 	require.Equal(t, 256, p.target)
 	p.work(clock, 1, 60, 10*time.Millisecond)
 	require.InDelta(t, 2+2*25, p.target, 13)
 	p.work(clock, 0, 60, 10*time.Second)
 	require.Equal(t, 2, p.target)
-	p.work(clock, 0, 60, 10*time.Microsecond)
+	p.work(clock, 0, 100, time.Millisecond)
 	require.Equal(t, 256, p.target)
+	p.work(clock, 0, 60, 50*time.Microsecond)
+	require.InDelta(t, 2+2*500, p.target, 250, "what they finish in a tenth of Ahead")
+	p.work(clock, 0, 60, 10*time.Microsecond)
+	require.Equal(t, 2048, p.target)
 }
 
 // A handler that is stuck is not counted on.
@@ -62,6 +66,8 @@ func TestPaceOptions(t *testing.T) {
 	require.Equal(t, 40, p.target)
 	p.work(clock, 0, 100, 100*time.Millisecond)
 	require.InDelta(t, 11, p.target, 3)
-	p, _ = paced(ConsumeOptions{Concurrency: 300})
-	require.Equal(t, 300, p.l.o.MaxInFlight)
+	p, _ = paced(ConsumeOptions{Concurrency: 3000})
+	require.Equal(t, 3000, p.l.o.MaxInFlight)
+	p, _ = paced(ConsumeOptions{Ahead: -1})
+	require.Equal(t, 256, p.target)
 }

@@ -181,6 +181,18 @@ func (r *router) hint(to route, addr, namedBy string) string {
 	return addr
 }
 
+// preferLeader sends the first call for an unknown home to the partition's leader. A
+// default group gets its home where it is first received from, and a home beside the leader saves each delivery and
+// each ack a round trip between hosts.
+func (r *router) preferLeader(home route) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	leader, known := r.hints[route{kind: toLeader, queue: home.queue, partition: home.partition}]
+	if _, hinted := r.hints[home]; known && !hinted {
+		r.hints[home] = leader
+	}
+}
+
 func completeAddr(addr, namedBy string) string {
 	host, port, err := net.SplitHostPort(normalAddr(addr))
 	if err != nil || port == "" || port == "0" {

@@ -184,6 +184,7 @@ func (s *session) settle(ctx context.Context, how *settling, receipts []string) 
 	}()
 	m := &tierqv1.ConsumeSettle{Id: id, Kind: how.kind, Receipts: receipts, DelayMs: how.delayMs(), Reason: how.reason, LeaseMs: wireMillis(how.lease), Patient: how.patient}
 	m.Hold, m.Unsent, m.AcrossHomes = string(how.hold), how.unsent, how.ack.AcrossHomes
+	m.LiveLease = how.ack.LiveLease
 	if !s.send(ctx, &tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: m}}) {
 		return nil, false
 	}

@@ -5,7 +5,7 @@ package client
 // turns, and the zero value is ready.
 //
 // A line forms if a new home hands out a message whose handler still runs, if the next message overtakes the answer to
-// an ack, and if an older host sends a key batch.
+// an ack, and if the host sends a key batch.
 type turns struct {
 	taken map[orderKey]struct{}
 	lines map[orderKey][]*job // never an empty line

@@ -25,15 +25,15 @@ func consumeInto(ctx context.Context, t *testing.T, c *client.Client, o client.C
 	}
 }
 
-// By default a quick handler has up to 256 messages fetched for it. When it gets stuck they are given back, uncounted, and
-// another consumer has them at once.
+// By default a quick handler has up to 2,048 messages fetched for it. When it gets stuck they are given back,
+// uncounted, and another consumer has them at once.
 func TestDefaultWindow(t *testing.T) { fleettest.Run(t, testDefaultWindow) }
 
 func testDefaultWindow(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c, other := open(t, quick(f.Addrs()...)), open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
-	const n, quickly = 1000, 300
+	const n, quickly = 5000, 300
 	_, err := c.Publish(ctx, "q", bodies(n)...)
 	require.NoError(t, err)
 	var handled atomic.Int64
@@ -46,7 +46,7 @@ func testDefaultWindow(t *testing.T) {
 		return nil
 	})
 	<-stuck
-	require.LessOrEqual(t, f.MostLeased("q", "g"), 2*256, "256, and at most as many whose ack is on its way")
+	require.LessOrEqual(t, f.MostLeased("q", "g"), 2048+quickly, "and those whose ack is on its way")
 	leased := func() int { k, _ := f.Outstanding("q", "g"); return k }
 	require.Eventually(t, func() bool { return leased() == 1 }, 30*time.Second, time.Millisecond, "%d leased", leased())
 	require.Positive(t, f.Calls("Release"))

@@ -102,6 +102,8 @@ type ReceiveRequest struct {
 	KeepTurn bool
 	// OnePerKey takes one message of each key, even in a group with key batches.
 	OnePerKey bool
+	// MaxPerKey bounds each key batch; 0 is no bound.
+	MaxPerKey int
 	// Conclusive makes an empty answer mean that nothing is ready. Without a Wait the receive waits out a new home's
 	// start, and it is refused with Unavailable if it ends before the home could hand out what it has.
 	Conclusive bool

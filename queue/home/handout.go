@@ -15,6 +15,7 @@ type take struct {
 	strict        bool // of a claim: maxBytes holds for the first message too
 	keepTurn      bool
 	onePerKey     bool
+	maxPerKey     int // 0: no bound
 }
 
 // hindrance says why a receive that got nothing got nothing.
@@ -56,6 +57,8 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 	defer messages.Close()
 	bytes, before := 0, len(out)
 	var last *entry
+	var key *chain // of the last lease
+	ofKey := 0     // leases in a row
 	for n := min(t.max, room); n > 0 && len(l.buried) < MaxReceive; {
 		e, err := l.pickAfter(last, now, stamp)
 		if err != nil {
@@ -92,7 +95,10 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		out = append(out, l.lend(e, m, t, now, stamp))
 		l.limits.spend(e.flow, now)
 		e.paid, n = true, n-1
-		if t.onePerKey {
+		if ofKey++; e.chain != key {
+			key, ofKey = e.chain, 1
+		}
+		if t.onePerKey || ofKey == t.maxPerKey {
 			last = nil
 		}
 	}

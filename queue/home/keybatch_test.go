@@ -194,3 +194,26 @@ func TestKeyBatchesSwitchedOffAndOn(t *testing.T) {
 		require.Equal(t, []int{1, 4}, ten(t, k))
 	})
 }
+
+func TestMaxPerKeyLeavesRoomForOtherKeys(t *testing.T) {
+	bubble(t, 1, inKeys, func(t *testing.T, r *fakeRaft, k *Keeper) {
+		r.create("g", r.replicas[0], inBatches)
+		r.sendKeys("aaa---bbbc")
+		require.Equal(t, []int{1, 2, 4, 5, 6, 7, 8, 10}, bodies(get(t, k, ReceiveRequest{Max: 10, MaxPerKey: 2})))
+	})
+}
+
+func TestAcksOfOneCallShareACommand(t *testing.T) {
+	var b batcher
+	for _, n := range []int{600, 600, 300, queue.MaxHousekeeping + 1} {
+		c := newCall(n)
+		for i := range n {
+			o := &op{}
+			o.join(ref{c, i})
+			b.add(o, 0)
+		}
+	}
+	for _, want := range []int{600, 900, queue.MaxHousekeeping, 1} {
+		require.Len(t, b.take(0).ops, want)
+	}
+}

@@ -18,8 +18,11 @@ const (
 	batchCount = 32
 	// ackPause is how long patient acks wait after the last command of acks for others, beside one that is in flight batchDelay, unless
 	// ackCount wait. A command costs a group of three hosts as much as hundreds of acks.
-	ackPause = 10 * time.Millisecond
+	ackPause = 50 * time.Millisecond
 	ackCount = 512
+	// manyAcks wait only for manyAcksPause, because a consumer has room for a limited number of unanswered acks.
+	manyAcks      = 64
+	manyAcksPause = 10 * time.Millisecond
 	// maxPipeline bounds the commands of one kind that a group has in flight: behind a slow quorum the next ones
 	// grow instead.
 	maxPipeline = 16
@@ -158,8 +161,10 @@ func (b *batcher) due() time.Duration {
 		return never
 	case b.beat != 0 && !b.hurry && len(b.waiting) < ackCount:
 		return max(b.beat, b.hold)
-	case b.inFlight == 0 && !b.hurry && len(b.waiting) < ackCount:
+	case b.inFlight == 0 && !b.hurry && len(b.waiting) < manyAcks:
 		return max(b.taken+ackPause, b.hold)
+	case b.inFlight == 0 && !b.hurry && len(b.waiting) < ackCount:
+		return max(b.taken+manyAcksPause, b.hold)
 	case b.inFlight == 0:
 		return b.hold
 	case len(b.waiting) >= ackCount || b.hurry && len(b.waiting) >= batchCount:
@@ -172,10 +177,7 @@ func (b *batcher) due() time.Duration {
 func (b *batcher) take(now time.Duration) *batch {
 	n := &batch{from: b}
 	used := 0
-	for _, o := range b.waiting {
-		if len(n.ops) == queue.MaxHousekeeping {
-			break
-		}
+	for _, o := range b.waiting[:b.wholeCalls()] {
 		used++
 		if !o.canceled {
 			o.batch = n
@@ -190,6 +192,21 @@ func (b *batcher) take(now time.Duration) *batch {
 	b.inFlight++
 	b.taken = now
 	return n
+}
+
+// wholeCalls is how many of the waiting ops go into the next command. The ops of one call stay together if they fit:
+// two commands may commit in either order, and the acks of a key batch must not overtake each other.
+func (b *batcher) wholeCalls() int {
+	most := queue.MaxHousekeeping
+	if len(b.waiting) <= most {
+		return len(b.waiting)
+	}
+	for n := most; n > 0; n-- {
+		if x, y := b.waiting[n-1].refs, b.waiting[n].refs; len(x) == 0 || len(y) == 0 || x[0].c != y[0].c {
+			return n
+		}
+	}
+	return most
 }
 
 // settled takes back a batch that apply has answered.

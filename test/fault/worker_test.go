@@ -33,13 +33,16 @@ type keyWatch struct {
 	total    int
 	repeats  int
 	faults   []string
+	// With key batches a key may go back by several messages, and goes on in order from there.
+	batches bool
+	last    map[string]int // the number of each key's latest success
 }
 
 // begin notes a handler's start. Only the key's next message may start, or its last message again.
 func (w *keyWatch) begin(key string, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if last := w.finished[key]; w.running[key] || n != last && n != last+1 {
+	if last := w.last[key]; w.running[key] || n > last+1 || n < last && !w.batches {
 		w.faults = append(w.faults,
 			fmt.Sprintf("%s: %d starts after %d; another runs: %t", key, n, last, w.running[key]))
 	}
@@ -50,8 +53,11 @@ func (w *keyWatch) end(key string, n int, ok bool) (total int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.running[key] = false
+	if ok {
+		w.last[key] = n
+	}
 	switch {
-	case ok && n == w.finished[key]:
+	case ok && n <= w.finished[key]:
 		w.repeats++
 	case ok:
 		w.finished[key] = n
@@ -60,7 +66,11 @@ func (w *keyWatch) end(key string, n int, ok bool) (total int) {
 	return w.total
 }
 
-func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
+func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) { keyOrderOverAKillOfTheHome(t, false) }
+
+func TestFaultKeyBatchesOverAKillOfTheHome(t *testing.T) { keyOrderOverAKillOfTheHome(t, true) }
+
+func keyOrderOverAKillOfTheHome(t *testing.T, batches bool) {
 	rig.NeedsProcesses(t)
 	t.Parallel()
 	const keys, each = 50, 200
@@ -82,7 +92,7 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 	require.NoError(t, err)
 	home := f.Host(groups[0].HomeHost)
 
-	w := &keyWatch{running: map[string]bool{}, finished: map[string]int{}}
+	w := &keyWatch{running: map[string]bool{}, finished: map[string]int{}, last: map[string]int{}, batches: batches}
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer stop()
 	third, passThird := context.WithCancel(ctx)
@@ -101,7 +111,8 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 		return nil
 	}
 	done, began := make(chan error, 1), time.Now()
-	go func() { done <- c.Consume(ctx, "steps", "g", handle, client.ConsumeOptions{Concurrency: 16}) }()
+	options := client.ConsumeOptions{Concurrency: 16, KeyBatches: batches}
+	go func() { done <- c.Consume(ctx, "steps", "g", handle, options) }()
 	<-third.Done()
 	home.Kill()
 	rig.Eventually(t, 4*time.Minute, "all messages are handled", func() error {
@@ -119,6 +130,7 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 	require.NoError(t, <-done)
 	require.Empty(t, w.faults)
 	require.Len(t, w.finished, keys)
+	require.Equal(t, w.finished, w.last, "each key has ended with its last message")
 	t.Logf("%d messages in order in %s; %d ran again after the kill", w.total, took, w.repeats)
 }
 

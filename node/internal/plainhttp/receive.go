@@ -70,7 +70,7 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 		Queue: c.queue, Group: q.text("group"), MaxMessages: q.count("max"), WaitMs: q.shortMillis("wait"),
 		LeaseMs: q.millis("lease"), Consumer: q.text("consumer"), Forward: true,
 		MaxBytes: uint32(q.number("max_bytes", 32)), Partition: q.partition(), MinIndex: q.number("min_index", 64),
-		OnePerKey: q.flag("one_per_key"), KeepTurn: q.flag("keep_turn"),
+		OnePerKey: q.flag("one_per_key"), KeepTurn: q.flag("keep_turn"), MaxPerKey: q.count("max_per_key"),
 	}
 	if req.GetLeaseMs() == 0 {
 		req.LeaseMs = nil // As for `tierq receive`, 0 means the group's lease.

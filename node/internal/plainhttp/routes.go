@@ -30,7 +30,7 @@ var routes = map[string]*route{
 	"receive": {
 		tierqv1connect.GroupServiceReceiveProcedure, []string{
 			"group", "max", "wait", "lease", "consumer", "max_bytes", "partition", "min_index", "one_per_key",
-			"keep_turn",
+			"max_per_key", "keep_turn",
 		}, noBody, receive,
 	},
 	"ack":  settleRoute(tierqv1connect.GroupServiceAckProcedure, ack, "live_lease", "patient"),

@@ -3952,7 +3952,9 @@ type ReceiveRequest struct {
 	// consumer therefore gets the oldest messages first.
 	KeepTurn bool `protobuf:"varint,11,opt,name=keep_turn,json=keepTurn,proto3" json:"keep_turn,omitempty"`
 	// With key_batches, returns only one message of each key, as if key_batches were off.
-	OnePerKey     bool `protobuf:"varint,12,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
+	OnePerKey bool `protobuf:"varint,12,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
+	// With key_batches, returns at most this many messages of each key. If 0, one key can fill the response.
+	MaxPerKey     uint32 `protobuf:"varint,13,opt,name=max_per_key,json=maxPerKey,proto3" json:"max_per_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4069,6 +4071,13 @@ func (x *ReceiveRequest) GetOnePerKey() bool {
 		return x.OnePerKey
 	}
 	return false
+}
+
+func (x *ReceiveRequest) GetMaxPerKey() uint32 {
+	if x != nil {
+		return x.MaxPerKey
+	}
+	return 0
 }
 
 type Message struct {
@@ -5423,7 +5432,8 @@ type ConsumeStart struct {
 	// partition.
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// How many messages the consumer works on at once, in order of delivery. If the stream breaks, only that many leases
-	// count an attempt when they expire. If 0, every lease counts an attempt.
+	// count an attempt when they expire. If 0, every lease counts an attempt. With key_batches, one key gets at most
+	// one handler's share of the window.
 	Handlers uint32 `protobuf:"varint,8,opt,name=handlers,proto3" json:"handlers,omitempty"`
 	// Lets any full host serve the stream from the homes. If no partition is named, the host uses the homes of all
 	// partitions. The stream continues when a home changes.
@@ -5545,8 +5555,8 @@ type ConsumeSettle struct {
 	DelayMs *uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	Reason  string  `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	LeaseMs uint64  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Marks an ack whose answer the client does not wait for. The home may batch the ack with other acks for up to 10 ms,
-	// or 20 ms while another batch is in flight. The ack frees room in the window at once.
+	// Marks an ack whose answer the client does not wait for. The home may batch the ack with other acks for up to 50 ms.
+	// The ack frees room in the window at once.
 	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
 	// As in AckRequest and ExtendRequest.
 	AcrossHomes bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
@@ -10968,7 +10978,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"_partition\":\n" +
 	"\x11MoveGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\x94\x03\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xb4\x03\n" +
 	"\x0eReceiveRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
@@ -10982,7 +10992,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aforward\x18\n" +
 	" \x01(\bR\aforward\x12\x1b\n" +
 	"\tkeep_turn\x18\v \x01(\bR\bkeepTurn\x12\x1e\n" +
-	"\vone_per_key\x18\f \x01(\bR\tonePerKeyB\n" +
+	"\vone_per_key\x18\f \x01(\bR\tonePerKey\x12\x1e\n" +
+	"\vmax_per_key\x18\r \x01(\rR\tmaxPerKeyB\n" +
 	"\n" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
