@@ -366,7 +366,8 @@ bench: ## the benchmarks; prints ratios within one run
 
 .PHONY: bench-peers
 bench-peers: ## TierQ beside its last release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
-	$(WITH_RELEASE) && $(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" $(BENCH)
+	export CGO_ENABLED=0 && $(WITH_RELEASE) && \
+		$(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" -old-source "$$release" $(BENCH)
 
 .PHONY: bench-workers
 bench-workers: ## TypeScript beside BullMQ, Python beside Celery, and tierq work (needs Node and queue/sdk/bench-environment.yml)

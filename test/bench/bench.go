@@ -32,12 +32,7 @@ func (b *bench) run(ctx context.Context, systems []system, rows []row) {
 	for b.round = 0; b.round < b.rounds; b.round++ {
 		for _, part := range parts {
 			rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.part != part })
-			takers := slices.Clone(systems)
-			if part != partShort {
-				takers = slices.DeleteFunc(takers, func(s system) bool {
-					return !s.long || s.forgets && part == partBacklog
-				})
-			}
+			takers := slices.DeleteFunc(slices.Clone(systems), func(s system) bool { return !s.takes(part) })
 			if len(rows) == 0 || len(takers) == 0 || ctx.Err() != nil {
 				continue
 			}
@@ -50,13 +45,21 @@ func (b *bench) run(ctx context.Context, systems []system, rows []row) {
 }
 
 func (b *bench) turn(ctx context.Context, s system, rows []row) {
-	t := &turn{system: s, dir: b.dir, bodies: b.bodies, started: func(version string) {
+	if s.name == older && b.oldLoad != "" {
+		b.oldTurn(ctx, s, rows)
+		return
+	}
+	t := &turn{system: s, dir: b.dir, bodies: b.bodies, config: rows[0].config}
+	t.started = func(version string) {
 		if b.results.versions[s.name] != version {
 			b.results.versions[s.name] = version
 			b.print(s, "version", version)
 		}
-	}}
+	}
 	defer t.close()
+	if rows[0].part == partFeatures {
+		_, _ = b.measure(ctx, t, warmUpRow) // A system that has failed fails the next row too.
+	}
 	for _, r := range rows {
 		var o outcome
 		o.figures, o.err = b.measure(ctx, t, r)
@@ -70,7 +73,7 @@ func (b *bench) turn(ctx context.Context, s system, rows []row) {
 
 func (b *bench) print(s system, work string, result any) {
 	since := int(time.Since(b.began).Seconds())
-	fmt.Fprintf(b.out, "%2d:%02d %-6s %-36s %v\n", since/60, since%60, s.name, work, result)
+	fmt.Fprintf(b.out, "%2d:%02d %-6s %-38s %v\n", since/60, since%60, s.name, work, result)
 }
 
 // measure runs one row within its limit.
@@ -94,7 +97,11 @@ func (b *bench) measure(ctx context.Context, t *turn, r row) (figures, error) {
 		case filling:
 			f, err = s.fill(ctx, m)
 		case consuming:
-			f, err = s.empty(ctx, m, b.consume)
+			f, err = s.empty(ctx, m, b.consumeFor(r))
+		case idling:
+			f, err = s.idle(ctx, m)
+		case waking:
+			f, err = s.wake(ctx, m)
 		default:
 			f, err = s.saturate(ctx, m, b.duration)
 		}
@@ -102,13 +109,25 @@ func (b *bench) measure(ctx context.Context, t *turn, r row) (figures, error) {
 	})
 }
 
+// consumeFor is how long a backlog is consumed at most.
+func (b *bench) consumeFor(r row) time.Duration {
+	if r.part == partFeatures {
+		return b.duration
+	}
+	return b.consume
+}
+
 // limit is how long a row may take, without the system's start and the stage.
 func (b *bench) limit(r row) time.Duration {
 	switch r.kind {
 	case filling:
-		return limitFor(time.Duration(r.messages) * time.Second / slowestFill)
+		return limitFor(time.Duration(r.preload+r.messages) * time.Second / slowestFill)
 	case consuming:
-		return limitFor(b.consume)
+		return limitFor(b.consumeFor(r))
+	case idling:
+		return limitFor(idleAfter + idleTime)
+	case waking:
+		return limitFor(coldTime + 2*dueTime)
 	case searching:
 		return 2*time.Minute + 5*b.crowd
 	default:

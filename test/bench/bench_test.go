@@ -15,7 +15,7 @@ func TestEveryRowMeasuresTheSystemsRate(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		fast, slow := &fake{each: time.Millisecond}, &fake{each: 2 * time.Millisecond}
 		r := runFakes(t, "-rows=publish,fill|-fill=2", fast.system(subject), slow.system("nats"))
-		require.Len(t, r.rows, 7)
+		require.Len(t, r.rows, 8)
 		for n, row := range r.rows {
 			require.InEpsilon(t, 1000, r.first(subject, n).rate, 0.01, row.name)
 			require.InEpsilon(t, 500, r.first("nats", n).rate, 0.01, row.name)
@@ -175,4 +175,18 @@ func TestOnePercentMayBeLate(t *testing.T) {
 			require.NotNil(t, tn.running, "a drained system needs no restart")
 		})
 	}
+}
+
+func TestFeaturesAreSetAgainstPlainMessages(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		knows, other := (&fake{each: 40 * time.Microsecond}).system(subject), (&fake{}).system("nats")
+		knows.features = true
+		r := runFakes(t, "-rows=send: plain,send: random dedup,5,000 delays|-duration=100ms", knows, other)
+		require.Contains(t, r.output, "| send: random dedup ids | 0.50 × | – |")
+		require.Contains(t, r.output, "| send: plain | 2")
+		require.Empty(t, r.rounds[cell{"nats", r.rows[0]}])
+		late := r.first(subject, 2)
+		require.NoError(t, late.err)
+		require.Less(t, late.worst, time.Millisecond, "from the due time on")
+	})
 }

@@ -7,7 +7,8 @@
 // Usage, from the repository's root:
 //
 //	make bench-peers                                    # three rounds, beside the release
-//	make bench-peers BENCH='-rows short,backlog'        # two of the three parts
+//	make bench-peers BENCH='-rows short,features'       # two of the parts
+//	make bench-peers BENCH='-rows short -rtt 1ms'       # as if in different zones; needs root and iproute2
 //	go -C test/bench run . -only tierq,nats -rows '48 queues'
 //	go -C test/bench run . -only tierq -rate 5000 -crowd 20s -profiles /tmp/profiles
 //
@@ -22,10 +23,19 @@
 //     at the first delivery. A consumer that is not done after -consume gets its rate so far, with a note.
 //   - crowd: 1,000 clients with connections of their own publish single messages to 8 queues. The result is the
 //     highest rate that holds for 60 s.
+//   - features: for each feature, such as dedup ids or key order, a queue is filled with 150,000 messages and then
+//     drained for at most -duration. The report sets each rate against that of plain messages.
+//
+// Three more parts take minutes each, and run only if -rows names them:
+//
+//   - large: delays and dedup ids at ten times that size, the ids after 5,000,000 others.
+//   - idle: the CPU of a fleet, 20 s after 9,000 queues were created.
+//   - cold: how late 5,000 delayed messages come that are due within a minute, in 2,000 cold queues.
 //
 // The systems take turns in each part of each round, and another system goes first in each round. Only one system runs
-// at a time, and each turn starts with an empty directory. TierQ, the older TierQ and JetStream take all parts. The
-// other systems take backlog and crowd only if -only names them, and the floor and the bare engine keep no backlog.
+// at a time, and each turn starts with an empty directory. TierQ and the older TierQ take all parts, and JetStream the
+// first three. The other systems take backlog and crowd only if -only names them, and the floor and the bare engine
+// keep no backlog.
 //
 // # The load
 //
@@ -34,9 +44,10 @@
 // third of its time, at most 2 s.
 //
 // The load shares the cores with the servers, so it is kept cheap. It has a heap floor, and it starts no goroutine for
-// a publish: each driver hears of confirmations in the cheapest way that its library offers. The older TierQ is driven
-// by today's client. Every row gives the CPU time of a message, for the servers and for the load, over the measured
-// part only. The load's figure includes the system's client library.
+// a publish: each driver hears of confirmations in the cheapest way that its library offers. TierQ is built as it is
+// released, and its clients have default options, with 16 handlers for each consumer. With -old-source, the older TierQ
+// is driven by its own client. Every row gives the CPU time of a message, for the servers and for the load, over the
+// measured part only. The load's figure includes the system's client library.
 //
 // Every row also gives the servers' counts for a message: Raft messages received, fsyncs of the log, context switches
 // and bytes allocated. Counts vary far less than rates, so judge a change by both. Of other brokers, only the context

@@ -33,6 +33,7 @@ type fakePeer struct {
 	waiting chan fakeMessage
 	store   sync.WaitGroup
 	stored  []chan []byte
+	feature *feature
 }
 
 type fakeMessage struct {
@@ -58,7 +59,9 @@ func (p *fakePeer) run() {
 		case <-p.servers.ctx.Done():
 			return
 		case m := <-p.waiting:
-			time.Sleep(p.each)
+			if time.Sleep(p.each); p.feature == dedupIDs {
+				time.Sleep(p.each)
+			}
 			deliveries, err := 1, error(nil)
 			if p.fate != nil {
 				deliveries, err = p.fate(n)
@@ -75,10 +78,17 @@ func (p *fakePeer) Version() string                    { return "1.0" }
 func (p *fakePeer) Connect(context.Context, int) error { return nil }
 func (p *fakePeer) Close()                             { p.store.Wait(); p.closes++ }
 
+func (p *fakePeer) Use(f *feature) { p.feature = f }
+
+func (p *fakePeer) AsyncAt(_ context.Context, queue int, body []byte, due time.Time, done func(error)) {
+	time.AfterFunc(time.Until(due), func() { p.Async(context.Background(), shared, queue, body, func(error) {}) })
+	done(nil)
+}
+
 func (p *fakePeer) Queues(_ context.Context, n int) error {
 	p.stored = nil
 	for range n {
-		p.stored = append(p.stored, make(chan []byte, 1<<13))
+		p.stored = append(p.stored, make(chan []byte, 1<<18/n))
 	}
 	if p.queues != nil {
 		return p.queues(p.servers, n)
@@ -128,7 +138,7 @@ func runFakes(t *testing.T, flags string, systems ...system) ran {
 	rows, err := chooseRows(o)
 	require.NoError(t, err)
 	var out bytes.Buffer
-	b := newBench(o, t.TempDir(), newBodies(1<<16), &out)
+	b := newBench(o, t.TempDir(), newBodies(1<<18), &out)
 	b.run(t.Context(), systems, rows)
 	r := report{results: b.results, systems: systems, rows: rows, disk: time.Millisecond}
 	r.write(&out)

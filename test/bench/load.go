@@ -11,8 +11,9 @@ import (
 const (
 	// inFlight is how many publishes a pipelined row has without an answer, over all its queues.
 	inFlight = 1024
-	// mostWaiting is how many messages may wait for the consumer of a pipelined row.
-	mostWaiting = 20_000
+	// mostWaiting is how many messages may wait for the consumer of a pipelined row, and mostWaitingBytes their size.
+	mostWaiting      = 20_000
+	mostWaitingBytes = 256 << 20
 	// drainTime is how long answers and deliveries may take after the last publish.
 	drainTime = 20 * time.Second
 )
@@ -41,8 +42,9 @@ func (s *stage) saturate(ctx context.Context, m *meter, d time.Duration) (figure
 		w.timed.Store(false)
 		m.stop(counter.Load())
 	})
+	most := int64(min(mostWaiting, mostWaitingBytes/s.row.bytes))
 	w.publish(ctx, func(sent int64) bool {
-		for s.row.consume && sent-s.delivered.Load() > mostWaiting && !over.Load() {
+		for s.row.consume && sent-s.delivered.Load() > most && !over.Load() {
 			time.Sleep(time.Millisecond)
 		}
 		return !over.Load()
@@ -57,6 +59,11 @@ func (s *stage) saturate(ctx context.Context, m *meter, d time.Duration) (figure
 // fill publishes the row's messages, and measures from the first publish to the last confirmation.
 func (s *stage) fill(ctx context.Context, m *meter) (figures, error) {
 	w := newWindow(s, inFlight)
+	w.publish(ctx, func(sent int64) bool { return sent < int64(s.row.preload) })
+	if err := w.finish(ctx); err != nil {
+		return figures{}, err
+	}
+	w = newWindow(s, inFlight)
 	w.took = make([]time.Duration, 0, s.row.messages)
 	w.timed.Store(true)
 	m.start(0)
@@ -71,6 +78,9 @@ func (s *stage) fill(ctx context.Context, m *meter) (figures, error) {
 
 // empty consumes what fill has published. It measures from the first delivery to the last, but for at most d.
 func (s *stage) empty(ctx context.Context, m *meter, d time.Duration) (figures, error) {
+	if f := s.row.feature; f != nil {
+		_ = pause(ctx, f.settle) // await reports it
+	}
 	s.consume()
 	if !await(ctx, drainTime, func() bool { return s.delivered.Load() > 0 }) {
 		return figures{}, fmt.Errorf("nothing was delivered within %v", drainTime)
@@ -80,7 +90,7 @@ func (s *stage) empty(ctx context.Context, m *meter, d time.Duration) (figures, 
 	whole := await(ctx, d, func() bool { return s.delivered.Load() >= all })
 	m.stop(s.delivered.Load())
 	f, err := m.figures()
-	if !whole {
+	if !whole && s.row.part != partFeatures {
 		f.note = fmt.Sprintf("stopped after %v, at %d %% of the backlog", d, 100*m.till.messages/all)
 	}
 	return f, err

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -29,6 +30,10 @@ func main() {
 		fmt.Fprintln(os.Stderr, "bare host:", bare.Serve(os.Args[2:]))
 		os.Exit(1)
 	}
+	if len(os.Args) > 2 && os.Args[1] == delayLine {
+		fmt.Fprintln(os.Stderr, "delay line:", runDelayLine(os.Args[2]))
+		os.Exit(1)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:]); err != nil && !errors.Is(err, flag.ErrHelp) {
@@ -46,6 +51,12 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if o.turnPart != "" {
+		rows = slices.DeleteFunc(rows, func(r row) bool { return r.part != o.turnPart })
+	}
+	if o.rtt > 0 && os.Getenv(inNamespace) == "" {
+		return runInNamespace(args)
+	}
 	chosen, err := chooseSystems(systems(o), o.only, os.Stdout)
 	if err != nil {
 		return err
@@ -58,30 +69,47 @@ func run(ctx context.Context, args []string) error {
 	if err := buildTierQ(ctx, o, chosen, dir); err != nil {
 		return err
 	}
+	if o.oldSource != "" && hasSystem(chosen, older) {
+		if err := buildOldLoad(ctx, o, dir); err != nil {
+			return err
+		}
+	}
 	disk, err := fdatasyncP50(dir)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("%d cores; fdatasync of an appended 4 KiB, P50 %s\n", runtime.NumCPU(), millis(disk))
 
+	if o.rtt > 0 {
+		stop, err := delayLoopback(o.rtt)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		fmt.Printf("every round trip takes %v longer\n", o.rtt)
+	}
+
 	floor := make([]byte, heapFloorBytes)
 	defer runtime.KeepAlive(floor)
 	began := time.Now()
 	b := newBench(o, dir, newBodies(poolBytes), os.Stdout)
 	b.run(ctx, chosen, rows)
+	if o.resultsFile != "" {
+		return errors.Join(ctx.Err(), b.writeTurn(rows))
+	}
 	report{results: b.results, systems: chosen, rows: rows, disk: disk}.write(os.Stdout)
 	fmt.Printf("\nThe run took %v.\n", time.Since(began).Round(time.Second))
 	return ctx.Err()
 }
 
-// buildTierQ builds the program into dir, unless -tierq names one or TierQ takes no part.
+// buildTierQ builds the program into dir as the release does, unless -tierq names one or TierQ takes no part.
 func buildTierQ(ctx context.Context, o *options, chosen []system, dir string) error {
 	if o.tierq != "" || !hasSystem(chosen, subject, withWitness, overHTTP2) {
 		return nil
 	}
 	o.tierq = filepath.Join(dir, "tierq")
-	build := exec.CommandContext(ctx, "go", "build", "-o", o.tierq, "./cmd/tierq")
-	build.Dir = filepath.Join("..", "..")
+	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", o.tierq, "./cmd/tierq")
+	build.Dir, build.Env = filepath.Join("..", ".."), append(os.Environ(), "CGO_ENABLED=0")
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build tierq: %w", err)

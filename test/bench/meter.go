@@ -25,6 +25,7 @@ type reading struct {
 	at            time.Time
 	servers, load time.Duration
 	messages      int64
+	peakBytes     float64
 	// counts waits for the servers' counts. They are read beside the load, and equally late at the start and the stop.
 	counts func() (counts, error)
 }
@@ -50,12 +51,13 @@ func (m *meter) stop(messages int64) {
 
 func (m *meter) read(messages int64) reading {
 	servers, err := m.servers.cpu()
+	peak, errPeak := m.servers.peakBytes()
 	var self syscall.Rusage
-	m.err = cmp.Or(m.err, err, syscall.Getrusage(syscall.RUSAGE_SELF, &self))
+	m.err = cmp.Or(m.err, err, errPeak, syscall.Getrusage(syscall.RUSAGE_SELF, &self))
 	load := time.Duration(self.Utime.Nano() + self.Stime.Nano())
 	counts := sync.OnceValues(m.servers.counts)
 	go func() { _, _ = counts() }()
-	return reading{at: time.Now(), servers: servers, load: load, messages: messages, counts: counts}
+	return reading{at: time.Now(), servers: servers, load: load, messages: messages, peakBytes: peak, counts: counts}
 }
 
 var errNoMessage = errors.New("no message got through")
@@ -72,6 +74,8 @@ func (m *meter) figures() (figures, error) {
 		rate:      float64(n) / m.till.at.Sub(m.from.at).Seconds(),
 		serverCPU: (m.till.servers - m.from.servers) / time.Duration(n),
 		loadCPU:   (m.till.load - m.from.load) / time.Duration(n),
+		cores:     float64(m.till.servers-m.from.servers) / float64(m.till.at.Sub(m.from.at)),
+		peakBytes: m.till.peakBytes,
 		counts:    till.since(from, n),
 	}, cmp.Or(errFrom, errTill)
 }

@@ -71,7 +71,7 @@ func (s *stage) hold(ctx context.Context, m *meter, t trial) (f figures, drained
 		return figures{}, drained, err
 	}
 	f, err = m.figures()
-	f.p50, f.p99 = percentiles(l.latencies())
+	f.time(l.latencies())
 	f.note = pauses(l.latencies(), t)
 	return f, drained, err
 }
@@ -101,13 +101,18 @@ func (l *openLoop) publish(ctx context.Context, m *meter) {
 		if l.sent == l.warm {
 			m.start(l.handled.Load())
 		}
-		body := bytes.Clone(s.bodies.next(s.row.bytes))
-		binary.LittleEndian.PutUint32(body, l.id)
-		binary.LittleEndian.PutUint32(body[4:], uint32(l.sent))
 		client, queue := s.route(int64(l.sent))
-		s.peer.Async(ctx, client, queue, body, done)
+		s.peer.Async(ctx, client, queue, l.nextBody(), done)
 		l.sent++
 	}
+}
+
+// nextBody is the body of the message that is sent next.
+func (l *openLoop) nextBody() []byte {
+	body := bytes.Clone(l.stage.bodies.next(l.stage.row.bytes))
+	binary.LittleEndian.PutUint32(body, l.id)
+	binary.LittleEndian.PutUint32(body[4:], uint32(l.sent))
+	return body
 }
 
 func (l *openLoop) handle(body []byte) {

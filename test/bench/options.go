@@ -9,27 +9,36 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
 // options are the command's flags.
 type options struct {
 	tierq, old, only, rows, profiles string
-	duration, crowd, consume         time.Duration
+	duration, crowd, consume, rtt    time.Duration
 	rounds, clients, fillMiB, rate   int
+
+	// args are the flags as they were given. The rest is for the older client (oldload.go).
+	args                                      []string
+	oldSource, oldLoad, turnPart, resultsFile string
 }
 
 // parseOptions reads and checks the flags. The help goes to out.
 func parseOptions(args []string, out io.Writer) (*options, error) {
-	o := &options{}
+	o := &options{args: args}
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(out)
 	f.StringVar(&o.tierq, "tierq", "", "the tierq binary; built if empty")
 	f.StringVar(&o.old, "old", "", "an older tierq binary, which runs as the system old")
+	f.StringVar(&o.oldSource, "old-source", "", "the source tree of -old, whose client then drives it")
+	f.StringVar(&o.turnPart, "turn", "", "internal: only this part")
+	f.StringVar(&o.resultsFile, "results", "", "internal: a file for the results of -turn")
 	f.StringVar(&o.only, "only", "", "only these of tierq, 2+1, http2, old, nats, rabbit, redis, engine, floor, with "+
-		"commas between; all but tierq, old and nats take the parts backlog and crowd only if they are named here")
-	f.StringVar(&o.rows, "rows", "", "only these of the parts short, backlog, crowd, or rows with this in their name; "+
-		"a comma without a space after it separates choices")
+		"commas between; all but tierq, old and nats take the parts after short only if they are named here")
+	f.StringVar(&o.rows, "rows", "", "only these of the parts "+strings.Join(parts, ", ")+", or rows with this in "+
+		"their name; a comma without a space after it separates choices; large, idle and cold run only if chosen")
+	f.DurationVar(&o.rtt, "rtt", 0, "add this time to every round trip, between hosts and to clients; needs root")
 	f.IntVar(&o.rounds, "rounds", 1, "how often all rows are repeated; the median counts")
 	f.DurationVar(&o.duration, "duration", 3*time.Second, "how long each short row is measured, after its warm-up")
 	f.IntVar(&o.fillMiB, "fill", 2048, "the backlog, in MiB; 0 leaves it out")
@@ -67,6 +76,7 @@ func (o *options) checkBounds() error {
 		between("-fill", o.fillMiB, 0, 8192),
 		between("-clients", o.clients, 0, 10_000),
 		between("-rate", o.rate, 0, rateAt(topStep)),
+		between("-rtt", o.rtt, 0, 100*time.Millisecond),
 		between("-duration", o.duration, shortest, longest),
 		between("-consume", o.consume, shortest, longest),
 		between("-crowd", o.crowd, shortest, longest))

@@ -30,6 +30,7 @@ func TestChooseRows(t *testing.T) {
 		"-rows=consuming":          {fill, backlog},
 		"-rows=publish, 48,fill":   {"publish, 48 queues", fill},
 		"-rows=10,000/s,1 synchro": {"publish, 1 synchronous producer", "the same at 10,000/s, due to handled"},
+		"-rows=drain: three,idle":  {"send: three priorities", "drain: three priorities", idleRow.name},
 		"-rate=3000":               {"1,000 clients at 3,000/s"},
 	} {
 		o, err := parseOptions([]string{flag}, io.Discard)

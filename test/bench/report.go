@@ -24,11 +24,12 @@ func (r report) write(w io.Writer) {
 	}
 	r.figureTable(w, "messages/s", func(f figures) string { return thousands(f.rate) })
 	r.ratioTable(w)
-	r.figureTable(w, "P50, P99", func(f figures) string {
+	r.baselineTable(w)
+	r.figureTable(w, "P50, P99, worst", func(f figures) string {
 		if f.p99 == 0 {
 			return none
 		}
-		return millis(f.p50) + ", " + millis(f.p99)
+		return millis(f.p50) + ", " + millis(f.p99) + ", " + millis(f.worst)
 	})
 	r.figureTable(w, "CPU of a message, µs: servers + load", func(f figures) string {
 		return micros(f.serverCPU) + " + " + micros(f.loadCPU)
@@ -36,6 +37,7 @@ func (r report) write(w io.Writer) {
 	r.figureTable(w, "for a message: Raft messages; fsyncs; context switches; bytes allocated", func(f figures) string {
 		return f.counts.String()
 	})
+	r.figureTable(w, "CPU of all servers, peak memory of the largest", figures.usage)
 	fmt.Fprintln(w)
 	for _, line := range slices.Concat(r.ownRatios(), r.goal(), r.notes()) {
 		fmt.Fprintln(w, "-", line)
@@ -64,10 +66,23 @@ func (r report) ratioTable(w io.Writer) {
 		return
 	}
 	r.table(w, "TierQ's rate against", others, func(s system, row row) string {
-		if row.kind == fixedRate {
+		if row.kind == fixedRate || row.kind == idling || row.kind == waking {
 			return none // all were offered the same rate
 		}
 		return r.ratio(cell{subject, row}, cell{s.name, row})
+	})
+}
+
+// baselineTable sets each row of a feature against its baseline in the same system.
+func (r report) baselineTable(w io.Writer) {
+	all := r.rows
+	r.rows = slices.DeleteFunc(slices.Clone(all), func(row row) bool { _, ok := row.baseline(all); return !ok })
+	if len(r.rows) == 0 {
+		return
+	}
+	r.table(w, "rate against plain messages, or against a tenth of the size", r.systems, func(s system, row row) string {
+		baseline, _ := row.baseline(all)
+		return r.ratio(cell{s.name, row}, cell{s.name, baseline})
 	})
 }
 

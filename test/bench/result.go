@@ -12,9 +12,11 @@ import (
 type figures struct {
 	// rate is in messages a second.
 	rate float64
-	// p50 and p99 run from due to handled in an open loop, and otherwise from a publish to its confirmation. They are
-	// 0 in a row that publishes nothing.
-	p50, p99 time.Duration
+	// p50, p99 and worst run from due to handled in an open loop, and otherwise from a publish to its confirmation.
+	// They are 0 in a row that publishes nothing.
+	p50, p99, worst time.Duration
+	// cores is the CPU of all servers, and peakBytes the resident memory of the largest.
+	cores, peakBytes float64
 	// serverCPU, loadCPU and counts are for one message.
 	serverCPU, loadCPU time.Duration
 	counts             counts
@@ -32,8 +34,20 @@ func (o outcome) String() string {
 	if o.err != nil {
 		return "FAILED: " + oneLine(o.err)
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s/s  P50 %s  P99 %s  CPU of servers %s, of load %s µs  counts %v  %s",
-		thousands(o.rate), millis(o.p50), millis(o.p99), micros(o.serverCPU), micros(o.loadCPU), o.counts, o.note))
+	return strings.TrimSpace(fmt.Sprintf("%s/s  P50 %s  P99 %s  CPU of servers %s, of load %s µs  counts %v  %s  %s",
+		thousands(o.rate), millis(o.p50), millis(o.p99), micros(o.serverCPU), micros(o.loadCPU), o.counts, o.usage(),
+		o.note))
+}
+
+func (f figures) usage() string {
+	return fmt.Sprintf("%.2f cores, %.0f MiB", f.cores, f.peakBytes/(1<<20))
+}
+
+// time sets the latencies, and sorts took.
+func (f *figures) time(took []time.Duration) {
+	if f.p50, f.p99 = percentiles(took); len(took) > 0 {
+		f.worst = took[len(took)-1]
+	}
 }
 
 // percentiles sorts took and returns its P50 and P99. At most 1 % of the values are above the P99.
@@ -89,6 +103,9 @@ func median(rounds []outcome) (f figures, ok bool) {
 		rate:      -nth(good, middle, func(o outcome) float64 { return -o.rate }),
 		p50:       nth(good, middle, func(o outcome) time.Duration { return o.p50 }),
 		p99:       nth(good, middle, func(o outcome) time.Duration { return o.p99 }),
+		worst:     nth(good, middle, func(o outcome) time.Duration { return o.worst }),
+		cores:     nth(good, middle, func(o outcome) float64 { return o.cores }),
+		peakBytes: nth(good, middle, func(o outcome) float64 { return o.peakBytes }),
 		serverCPU: nth(good, middle, func(o outcome) time.Duration { return o.serverCPU }),
 		loadCPU:   nth(good, middle, func(o outcome) time.Duration { return o.loadCPU }),
 		counts: counts{

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -52,4 +53,16 @@ func TestPausesAreNamed(t *testing.T) {
 	took[100], took[2000], took[2100], took[2200] = time.Second, 2*bound, 2*bound, 3*bound
 	require.Equal(t, "late stretches: 2, the longest: 2.0 to 2.2 s (395.4 ms), 0.1 to 0.1 s (1.0 s)",
 		pauses(took, trial{rate: 1000}))
+}
+
+func TestOutcomesPassBetweenBuilds(t *testing.T) {
+	sent := turnResults{Version: "1", Outcomes: []outcome{{err: errRefused}, {figures: figures{
+		rate: 1, p50: 2, p99: 3, worst: 4, cores: 5, peakBytes: 6, serverCPU: 7, loadCPU: 8,
+		counts: counts{9, 10, 11, 12}, note: "late",
+	}}}}
+	data, err := json.Marshal(sent)
+	require.NoError(t, err)
+	var got turnResults
+	require.NoError(t, json.Unmarshal(data, &got))
+	require.Equal(t, sent, got)
 }

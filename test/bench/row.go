@@ -11,9 +11,14 @@ const (
 	partShort   = "short"
 	partBacklog = "backlog"
 	partCrowd   = "crowd"
+	// The other parts need a featurePeer.
+	partFeatures = "features"
+	partLarge    = "large"
+	partIdle     = "idle"
+	partCold     = "cold"
 )
 
-var parts = []string{partShort, partBacklog, partCrowd}
+var parts = []string{partShort, partBacklog, partCrowd, partFeatures, partLarge, partIdle, partCold}
 
 // kind is the way in which a row loads a system.
 type kind int
@@ -25,6 +30,8 @@ const (
 	filling                 // pipelined, for a number of messages
 	consuming               // the messages that filling has left
 	searching               // open loops, for the highest rate that holds
+	idling                  // no messages
+	waking                  // delayed messages in cold queues
 )
 
 // row is one kind of work.
@@ -39,8 +46,11 @@ type row struct {
 	rate int
 	// clients share out the messages; with 0 the shared client publishes all.
 	clients int
-	// messages is the size of the backlog.
-	messages int
+	// messages is the size of the backlog. preload more are published before the clock starts.
+	messages, preload int
+	feature           *feature
+	// config is added to the configuration of TierQ's hosts. All rows of a part have the same.
+	config string
 }
 
 // The rows that the report sets against each other.
@@ -62,6 +72,10 @@ func allRows(o *options) []row {
 			consume: true},
 		{name: "the same at 10,000/s, due to handled", part: partShort, kind: fixedRate, bytes: 256, queues: 1,
 			consume: true, rate: goalRate},
+		{name: "publish, deliver, ack, 64 KiB", part: partShort, kind: pipelined, bytes: 64 << 10, queues: 1,
+			consume: true},
+		{name: "1,000/s over 8 queues, due to handled", part: partShort, kind: fixedRate, bytes: 256, queues: 8,
+			consume: true, rate: 1000},
 	}
 	if o.fillMiB > 0 {
 		fill := row{part: partBacklog, kind: filling, bytes: 1024, queues: 1, messages: o.fillMiB << 10}
@@ -73,7 +87,7 @@ func allRows(o *options) []row {
 	if o.clients > 0 {
 		rows = append(rows, crowdRow(o))
 	}
-	return rows
+	return slices.Concat(rows, featureRows(), []row{idleRow, coldRow})
 }
 
 func crowdRow(o *options) row {
@@ -93,7 +107,8 @@ func chooseRows(o *options) ([]row, error) {
 		choices = append(choices, partCrowd)
 	}
 	if len(choices) == 0 {
-		return all, nil
+		choices = []string{partShort, partBacklog, partCrowd, partFeatures}
+		return slices.DeleteFunc(all, func(r row) bool { return !slices.Contains(choices, r.part) }), nil
 	}
 	for _, c := range choices {
 		if !slices.ContainsFunc(all, func(r row) bool { return r.matches(c) }) {
@@ -103,7 +118,7 @@ func chooseRows(o *options) ([]row, error) {
 	}
 	var rows []row
 	for i, r := range all {
-		needed := r.kind == filling && slices.ContainsFunc(choices, all[i+1].matches)
+		needed := r.kind == filling && all[i+1].kind == consuming && slices.ContainsFunc(choices, all[i+1].matches)
 		if needed || slices.ContainsFunc(choices, r.matches) {
 			rows = append(rows, r)
 		}

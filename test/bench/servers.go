@@ -25,6 +25,8 @@ type servers struct {
 	fail context.CancelCauseFunc
 	// admins are the addresses at which the servers give their metrics and Go's CPU profiles, if they do.
 	admins []string
+	// config is added to the configuration of TierQ's hosts.
+	config string
 
 	pids    []int
 	running sync.WaitGroup
@@ -110,6 +112,21 @@ func (s *servers) cpu() (time.Duration, error) {
 		sum += used
 	}
 	return sum, nil
+}
+
+// peakBytes is the largest resident memory that one of the processes has had since the last call.
+func (s *servers) peakBytes() (peak float64, err error) {
+	for _, pid := range s.pids {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		if err != nil {
+			return 0, err
+		}
+		peak = max(peak, 1024*sumOf(bytes.ReplaceAll(status, []byte(" kB"), nil), "VmHWM:"))
+		if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0); err != nil {
+			return 0, err
+		}
+	}
+	return peak, nil
 }
 
 // statCPU adds the user and system time of a process and of its ended children, from a line of /proc/PID/stat.

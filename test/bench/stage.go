@@ -7,6 +7,9 @@ import (
 	"sync/atomic"
 )
 
+// callers is how many calls are in flight while a stage is set.
+const callers = 32
+
 // stage is a system that is ready for a row: the queues exist, every client has published once, and the consumers have
 // handled those messages.
 type stage struct {
@@ -26,8 +29,14 @@ type stage struct {
 }
 
 func (s *stage) prepare(ctx context.Context) error {
+	if p, ok := s.peer.(featurePeer); ok {
+		p.Use(s.row.feature)
+	}
 	if err := s.peer.Queues(ctx, s.row.queues); err != nil {
 		return fmt.Errorf("create queues: %w", err)
+	}
+	if s.row.kind == idling {
+		return nil
 	}
 	if err := s.peer.Connect(ctx, s.row.clients); err != nil {
 		return fmt.Errorf("connect clients: %w", err)
@@ -36,7 +45,7 @@ func (s *stage) prepare(ctx context.Context) error {
 		s.consume()
 	}
 	first := max(s.row.clients, s.row.queues)
-	w := newWindow(s, 32)
+	w := newWindow(s, callers)
 	w.publish(ctx, func(sent int64) bool { return sent < int64(first) })
 	if err := w.finish(ctx); err != nil {
 		return fmt.Errorf("first messages: %w", err)

@@ -55,20 +55,35 @@ type system struct {
 	long bool
 	// forgets is set if the system keeps no backlog.
 	forgets bool
+	// features is set if its peer is a featurePeer.
+	features bool
 	// start runs the system's processes on s, and returns when they serve or ctx ends.
 	start func(ctx context.Context, s *servers) (peer, error)
+}
+
+func (s system) takes(part string) bool {
+	switch part {
+	case partShort:
+		return true
+	case partBacklog:
+		return s.long && !s.forgets
+	case partCrowd:
+		return s.long
+	}
+	return s.long && s.features
 }
 
 // systems are all peers, in the order of the report's columns.
 func systems(o *options) []system {
 	const fleet, install = "3 full hosts, 3 replicas", "install it with test/bench/environment.yml, or Debian's "
 	return []system{
-		{name: subject, title: "TierQ", about: fleet, long: true, start: setup{binary: &o.tierq}.start},
-		{name: withWitness, title: "TierQ 2 + 1", about: "2 full hosts and a witness, 2 replicas",
+		{name: subject, title: "TierQ", about: fleet, long: true, features: true,
+			start: setup{binary: &o.tierq}.start},
+		{name: withWitness, title: "TierQ 2 + 1", about: "2 full hosts and a witness, 2 replicas", features: true,
 			start: setup{binary: &o.tierq, witnesses: 1}.start},
-		{name: overHTTP2, title: "TierQ, HTTP/2", about: fleet + "; clients with NoUpgrade",
+		{name: overHTTP2, title: "TierQ, HTTP/2", about: fleet + "; clients with NoUpgrade", features: true,
 			start: setup{binary: &o.tierq, noUpgrade: true}.start},
-		{name: "old", title: "older TierQ", about: fleet, long: true,
+		{name: older, title: "older TierQ", about: fleet, long: true, features: true,
 			missing: unless(o.old != "", "name its binary with -old"), start: setup{binary: &o.old}.start},
 		{name: "nats", title: "JetStream", about: "3 nodes, 3 replicas, sync always", long: true, start: startNATS},
 		{name: "rabbit", title: "RabbitMQ", about: "3 nodes, quorum queues of 3 replicas",

@@ -1,17 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os/exec"
+	"reflect"
 	"strings"
 	"sync"
 	"time"
 
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/rig"
 )
+
+// handlers is the concurrency of a consumer.
+const handlers = 16
 
 // setup is how a system runs TierQ.
 type setup struct {
@@ -29,6 +35,8 @@ type tierq struct {
 	crowd   []*client.Client
 	row     int
 	queues  []string
+	feature feature
+	shaped  int64 // messages; one goroutine at a time publishes in a row with a feature
 	// The shared client has a lane for each queue, whose answers come in order. One lane does for the whole crowd.
 	lanes     []*lane
 	crowdLane *lane
@@ -76,8 +84,7 @@ func (u setup) start(ctx context.Context, s *servers) (peer, error) {
 	if t.addrs, err = startHosts(s, binary, int(u.witnesses)); err != nil {
 		return nil, err
 	}
-	options := client.Options{Addrs: t.addrs, Unordered: true, MaxBatchesInFlight: 4, NoUpgrade: u.noUpgrade}
-	if t.client, err = client.New(options); err != nil {
+	if t.client, err = client.New(client.Options{Addrs: t.addrs, NoUpgrade: u.noUpgrade}); err != nil {
 		return nil, err
 	}
 	t.crowdLane = newLane(1 << 18)
@@ -105,7 +112,7 @@ func startHosts(s *servers, binary string, witnesses int) (addrs []string, err e
 		if s.admins = append(s.admins, h.Admin); h.API != "" {
 			addrs = append(addrs, h.API)
 		}
-		if err := s.write(h.Config, h.YAML("warn", fleet)); err != nil {
+		if err := s.write(h.Config, s.config+h.YAML("warn", fleet)); err != nil {
 			return nil, err
 		}
 		if err := s.run(h.Dir, nil, binary, h.Verb(), "--config", s.path(h.Config)); err != nil {
@@ -136,16 +143,29 @@ func (t *tierq) Queues(ctx context.Context, n int) error {
 	}
 	t.row++
 	t.queues, t.lanes = nil, nil
+	var creates errgroup.Group
+	creates.SetLimit(1 + min(n/100, callers)) // A few queues get their leaders by turns.
 	for i := range n {
 		name := fmt.Sprintf("bench-%d-%d", t.row, i)
-		create := &tierqv1.CreateQueueRequest{Name: name, Replicas: 3 - t.witnesses, Witnesses: t.witnesses}
-		if _, err := t.client.CreateQueue(ctx, create); err != nil {
-			return err
-		}
-		t.queues, t.lanes = append(t.queues, name), append(t.lanes, newLane(max(inFlight, 1<<15/n)))
+		creates.Go(func() error { return t.create(ctx, name) })
+		t.queues, t.lanes = append(t.queues, name), append(t.lanes, newLane(max(callers, 1<<16/n)))
 	}
-	return nil
+	return creates.Wait()
 }
+
+func (t *tierq) create(ctx context.Context, name string) error {
+	spec := client.QueueSpec{Replicas: 3 - t.witnesses, Witnesses: t.witnesses, KeyOrder: t.feature.keyOrder}
+	if err := t.client.EnsureQueue(ctx, name, spec); err != nil || t.feature.name == "" {
+		return err
+	}
+	group := client.GroupSpec{Fair: t.feature.fair, KeyBatches: t.feature.keyBatches}
+	return t.client.EnsureGroup(ctx, name, t.group(), group)
+}
+
+// group is the consumers' group: the default group, unless a feature needs options.
+func (t *tierq) group() string { return unless(t.feature.name == "", "workers") }
+
+func (t *tierq) Use(f *feature) { t.feature = *cmp.Or(f, &feature{}) }
 
 func (t *tierq) Connect(_ context.Context, clients int) error {
 	closeClients(t.crowd)
@@ -170,14 +190,35 @@ func (t *tierq) Async(ctx context.Context, by, queue int, body []byte, done func
 	if by != shared {
 		c, l = t.crowd[by], t.crowdLane
 	}
-	l.pending <- future{c.PublishAsync(ctx, t.queues[queue], client.Message{Body: body}), done}
+	m := client.Message{Body: body}
+	if t.feature.shape != nil {
+		m = t.shape(m)
+	}
+	l.pending <- future{c.PublishAsync(ctx, t.queues[queue], m), done}
+}
+
+// shape gives a message the row's feature. Only such a message escapes to the heap.
+func (t *tierq) shape(m client.Message) client.Message {
+	t.shaped++
+	t.feature.shape(t.shaped, &m)
+	return m
+}
+
+func (t *tierq) AsyncAt(ctx context.Context, queue int, body []byte, due time.Time, done func(error)) {
+	answer := t.client.PublishAsync(ctx, t.queues[queue], client.Message{Body: body, Due: due})
+	t.lanes[queue].pending <- future{answer, done}
 }
 
 func (t *tierq) Consume(ctx context.Context, queue int, handle func([]byte)) error {
-	return t.client.Consume(ctx, t.queues[queue], "", func(_ context.Context, d *client.Delivery) error {
+	options := client.ConsumeOptions{Concurrency: handlers, DrainTimeout: time.Second}
+	// The older client lacks this option.
+	if field := reflect.ValueOf(&options).Elem().FieldByName("KeyBatches"); field.IsValid() {
+		field.SetBool(t.feature.keyBatches)
+	}
+	return t.client.Consume(ctx, t.queues[queue], t.group(), func(_ context.Context, d *client.Delivery) error {
 		handle(d.Body)
 		return nil
-	}, client.ConsumeOptions{Concurrency: 4, MaxInFlight: 4096, DrainTimeout: time.Second})
+	}, options)
 }
 
 func (t *tierq) Close() {

@@ -10,6 +10,8 @@ const (
 	// startTime is how long a system may take to start, setupTime to get ready for a row.
 	startTime = 2 * time.Minute
 	setupTime = time.Minute
+	// queueTime is how long each queue may take to get ready, if there are many.
+	queueTime = 100 * time.Millisecond
 	// closeTime is how long a driver may take to notice that its servers are gone.
 	closeTime = 10 * time.Second
 )
@@ -19,6 +21,7 @@ type turn struct {
 	system system
 	dir    string
 	bodies bodies
+	config string // of the part's rows
 	// started hears the version of the system at each start.
 	started func(version string)
 
@@ -44,7 +47,8 @@ func (t *turn) do(ctx context.Context, r row, limit time.Duration, w work) (figu
 		return figures{}, giveUp{fmt.Errorf("the system did not start: %w", err)}
 	}
 	in := t.running
-	if err := t.guard(setupTime, func(ctx context.Context) error { return in.prepare(ctx, r, t.bodies) }); err != nil {
+	prepare := func(ctx context.Context) error { return in.prepare(ctx, r, t.bodies) }
+	if err := t.guard(max(setupTime, time.Duration(r.queues)*queueTime), prepare); err != nil {
 		t.close()
 		return figures{}, giveUp{fmt.Errorf("before the clock started: %w", err)}
 	}
@@ -71,6 +75,7 @@ func (t *turn) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.config = t.config
 	in := &instance{servers: s}
 	t.running = in
 	t.startErr = t.guard(startTime, func(ctx context.Context) (err error) {

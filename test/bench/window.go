@@ -113,6 +113,6 @@ func (w *window) figures(m *meter) (figures, error) {
 	f, err := m.figures()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	f.p50, f.p99 = percentiles(w.took)
+	f.time(w.took)
 	return f, err
 }
