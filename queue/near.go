@@ -1,6 +1,9 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+	"sort"
+)
 
 // maxNear bounds the ranges of a lane that are in memory below the greatest one: at most 1 KiB a lane.
 var maxNear = 64 // tests lower it
@@ -26,13 +29,7 @@ type nearRanges struct {
 
 // search returns the place of the first range that begins above a.
 func (n *nearRanges) search(a Address) int {
-	i, _ := slices.BinarySearchFunc(n.list, a, func(r laneRange, a Address) int {
-		if r.first <= a {
-			return -1
-		}
-		return 1
-	})
-	return i
+	return sort.Search(len(n.list), func(i int) bool { return n.list[i].first > a })
 }
 
 // nearLanes has the near ranges of every lane. A copy shares all lists until it owns them.

@@ -49,3 +49,10 @@ func (f *fill) small() int {
 	}
 	return 1 + int((f.way+f.served/2)/f.served)
 }
+
+// largeMessageBytes is the size of a message from which on its bytes cost the hosts more than the message does.
+const largeMessageBytes = 4 << 10
+
+// large is how many full requests of large messages may be in flight. Two more keep the log and the store busy. Further
+// ones would only delay the acks and deletions behind them, until the store has written their messages to its tables.
+func (f *fill) large() int { return min(f.small(), math.MaxInt-2) + 2 }

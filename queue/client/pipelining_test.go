@@ -221,3 +221,21 @@ func testNothingWaitsForWhatHangs(t *testing.T) {
 	require.NoError(t, c.Flush(ctx))
 	require.Len(t, f.Bodies("q"), 4)
 }
+
+func TestLargeMessagesWaitForANearHost(t *testing.T) {
+	c, err := New(Options{Addrs: []string{"127.0.0.1:1"}})
+	require.NoError(t, err)
+	defer func() { _ = c.Close(t.Context()) }()
+	inFlight := func(size int, way time.Duration) int {
+		s := &stream{c: c, storedAt: time.Now(), batches: map[*batch]struct{}{}, waiting: true}
+		s.fill.heard("a", way+time.Millisecond, time.Millisecond)
+		s.pending, s.pendingBytes = []*item{{p: &publish{}, size: size}}, c.opts.MaxBatchBytes
+		for s.maySendLocked() {
+			s.batches[&batch{began: time.Now().Add(time.Hour)}] = struct{}{}
+		}
+		return len(s.batches)
+	}
+	require.Equal(t, 3, inFlight(largeMessageBytes, 0))
+	require.Equal(t, 8, inFlight(largeMessageBytes, 20*time.Millisecond))
+	require.Equal(t, 8, inFlight(256, 0))
+}

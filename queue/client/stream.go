@@ -207,6 +207,10 @@ func (s *stream) maySendLocked() bool {
 		if small := s.fill.small(); len(s.batches) >= small && !s.hangsLocked() {
 			return false
 		}
+	case pipes && s.pendingBytes >= s.c.opts.MaxBatchBytes && s.pending[0].size >= largeMessageBytes:
+		if len(s.batches) >= s.fill.large() && !s.hangsLocked() {
+			return false
+		}
 	}
 	return len(s.batches) < limit
 }

@@ -20,6 +20,10 @@ const (
 	worthRemoving = queue.MaxHousekeeping / 8
 	// linePatience is how long finished messages wait for the line, which removes them at less cost.
 	linePatience = 1400 * time.Millisecond
+	// A partition that passes many bytes moves its line about once for each lineBytes, but at most every leastLinePause.
+	// The store then drops most of its messages in memory, and never writes them to a table.
+	lineBytes      = 4 << 20
+	leastLinePause = 40 * time.Millisecond
 	// maxRecordWaitMs bounds how long expiry waits for a group to record its leases; recordCommitMs is added for the
 	// commit of the record.
 	maxRecordWaitMs = 10_000
@@ -66,7 +70,8 @@ func (k *housekeeper) chores(ctx context.Context) {
 		return
 	}
 	k.moved.Store(false)
-	k.nextChores, k.hurried = now.Add(choreEvery), false
+	since := now.Sub(k.lastChores)
+	k.lastChores, k.nextChores, k.hurried = now, now.Add(choreEvery), false
 	meta := k.reader.Meta()
 	line := meta.Line
 	s, err := k.plan(now, line)
@@ -89,7 +94,8 @@ func (k *housekeeper) chores(ctx context.Context) {
 		k.log.Debug("housekeeping not proposed", zap.Error(err))
 		return
 	}
-	reached := k.reader.Meta().Line
+	after := k.reader.Meta()
+	reached, freed := after.Line, removedBytes(&after.Counters)-removedBytes(&meta.Counters)
 	if s.sifts && k.unsiftedUpTo(meta.Last) { // A bound has cut the step short, so it has cost more than most.
 		s.more, s.cost = true, max(s.cost, min(time.Since(now), siftCost))
 	}
@@ -98,7 +104,16 @@ func (k *housekeeper) chores(ctx context.Context) {
 		k.nextChores, k.hurried = now.Add(k.pace.afterRemoving(now, s.cost)), true
 	case k.from != 0:
 		k.nextChores, k.hurried = now.Add(k.pace.afterReading(now, s.cost)), true
+	case reached > line && linePause(since, freed) < choreEvery:
+		k.nextChores, k.hurried = now.Add(linePause(since, freed)), true
 	}
+}
+
+func removedBytes(c *queue.Counters) int64 { return int64(c.PublishedBytes - c.Bytes) }
+
+// linePause is the time in which lineBytes are finished, if so many bytes were finished since the last step.
+func linePause(since time.Duration, bytes int64) time.Duration {
+	return max(min(since, choreEvery)*lineBytes/time.Duration(max(bytes, 1)), leastLinePause)
 }
 
 // plan asks the state for one step.

@@ -134,3 +134,24 @@ func TestPaceBoundsTheShareOfAllShards(t *testing.T) {
 	require.Equal(t, choreEvery, pause)
 	require.Zero(t, p.afterReading(now.Add(2*time.Second), time.Millisecond), "no debt is left")
 }
+
+// The line follows many bytes closely, and few bytes at the usual pace.
+func TestLineMovesOftenBehindManyBytes(t *testing.T) {
+	for _, size := range []int{1 << 10, 1 << 20} {
+		inHouse(t, queue.LevelKeep, queue.QueueOptions{}, func(t *testing.T, h house) {
+			moves, line := 0, queue.Address(0)
+			for end := time.Now().Add(2 * time.Second); time.Now().Before(end); <-time.After(20 * time.Millisecond) {
+				h.send(1, queue.Message{Body: make([]byte, size)})
+				h.ack(h.m.Meta().Last, h.m.Meta().Last)
+				if h.chores(t.Context()); h.m.Meta().Line > line {
+					moves, line = moves+1, h.m.Meta().Line
+				}
+			}
+			if size == 1<<10 {
+				require.Equal(t, 4, moves)
+			} else {
+				require.GreaterOrEqual(t, moves, 8)
+			}
+		})
+	}
+}

@@ -75,6 +75,7 @@ type housekeeper struct {
 	hurried    bool          // work is left, and goes on at nextChores
 	clean      resting       // the last look that found no chore
 	patience   patience
+	lastChores time.Time
 	nextChores time.Time
 	nextRest   time.Time
 	nextForget time.Time
