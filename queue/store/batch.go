@@ -39,7 +39,7 @@ func (b *Batch) SetFunc(key []byte, n int, fill func(dst []byte)) {
 func (b *Batch) beginSet(key []byte, n int) *pebble.DeferredBatchOp {
 	op := b.b.SetDeferred(prefixLen+len(key), n)
 	b.space.put(op.Key, key)
-	b.disorder.note(op.Key)
+	b.disorder.note(key)
 	b.messageBytes += messageBytes(key, n)
 	return op
 }
@@ -48,7 +48,7 @@ func (b *Batch) beginSet(key []byte, n int) *pebble.DeferredBatchOp {
 func (b *Batch) Delete(key []byte) {
 	op := b.b.DeleteDeferred(prefixLen + len(key))
 	b.space.put(op.Key, key)
-	b.disorder.note(op.Key)
+	b.disorder.note(key)
 	must(op.Finish())
 }
 

@@ -21,17 +21,18 @@ const (
 
 // disorder tells whether a batch is worth sorting.
 type disorder struct {
-	last     []byte
-	descents int  // writes whose key is below the key before
-	ranged   bool // a range is deleted, so the order of all writes matters
+	last     [24]byte // the beginning of the last key
+	descents int      // writes whose key is below the key before
+	ranged   bool     // a range is deleted, so the order of all writes matters
 }
 
-// note takes the key of the next write, which must not change afterwards.
+// note takes the relative key of the next write.
 func (d *disorder) note(key []byte) {
-	if bytes.Compare(key, d.last) < 0 {
+	var head [len(d.last)]byte
+	if copy(head[:], key); bytes.Compare(head[:], d.last[:]) < 0 {
 		d.descents++
 	}
-	d.last = key
+	d.last = head
 }
 
 func (d *disorder) worthSorting(size int) bool {
