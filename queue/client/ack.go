@@ -16,8 +16,8 @@ const (
 	// Finished messages whose ack is not answered are bounded by what may be in flight, within these bounds; beyond it handlers wait.
 	leastUnacked = 1024
 	mostUnacked  = 4096
-	// With key order each ack has a message wait for its commit. Quick handlers therefore gather their acks until they
-	// have nothing left to do, or for gatherTime: one commit then frees all their keys, where two would each free some.
+	// With key order, a key's next message waits until the ack is committed. Quick handlers therefore gather their acks
+	// until they have nothing left to do, or for gatherTime, so that one commit frees all their keys.
 	gatherTime = time.Millisecond
 )
 

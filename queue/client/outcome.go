@@ -17,7 +17,8 @@ func (l *consumer) handle(ctx context.Context, j *job) {
 	hctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !l.leases.begin(j, cancel) || j.batch.hasFailed() {
-		// It was lost while it waited, and comes again. The home is told all the same: it counts in the stream's window.
+		// Its lease was lost while it waited, or an earlier ack of its key batch has failed, so it comes again. The
+		// home is told all the same: it counts in the stream's window.
 		l.leases.drop(j)
 		call, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
 		defer cancel()

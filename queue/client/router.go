@@ -181,9 +181,8 @@ func (r *router) hint(to route, addr, namedBy string) string {
 	return addr
 }
 
-// preferLeader sends the first call for an unknown home to the partition's leader. A
-// default group gets its home where it is first received from, and a home beside the leader saves each delivery and
-// each ack a round trip between hosts.
+// preferLeader sends the first call for an unknown home to the partition's leader. A default group gets its home at the
+// host of its first receive, and a home beside the leader saves each delivery and each ack a trip between hosts.
 func (r *router) preferLeader(home route) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
