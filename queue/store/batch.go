@@ -14,9 +14,9 @@ type Batch struct {
 	shard *Shard
 	space *space
 	b     *pebble.Batch
-	// messageBytes counts what was set under MessageKind.
-	messageBytes int
-	disorder     disorder
+
+	set      kindBytes
+	disorder disorder
 }
 
 func newBatch(h *Shard, b *pebble.Batch) *Batch { return &Batch{shard: h, space: h.space.Load(), b: b} }
@@ -40,7 +40,7 @@ func (b *Batch) beginSet(key []byte, n int) *pebble.DeferredBatchOp {
 	op := b.b.SetDeferred(prefixLen+len(key), n)
 	b.space.put(op.Key, key)
 	b.disorder.note(key)
-	b.messageBytes += messageBytes(key, n)
+	b.set.add(key, n)
 	return op
 }
 

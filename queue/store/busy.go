@@ -11,68 +11,83 @@ import (
 // ascending order. The store keeps these keys of a busy shard in tables of their own. It decides nothing else.
 const MessageKind = 0x02
 
-// busyBytes is the score from which on a shard is busy. A shard that writes half of it between flushes stays busy.
-const busyBytes = 2 << 20
+const (
+	// busyBytes is the score from which on a kind is busy. One that gets half of it between flushes stays busy.
+	busyBytes = 2 << 20
+	// fewBytes of a kind in one batch do not count, unless they are messages. So the records that each command writes
+	// get no scores.
+	fewBytes = 256
+)
 
-// busyShards knows which incarnations have written many messages lately, and tells Pebble to cut tables around them.
+// busyKinds knows which kinds of keys in which incarnations were written much lately, and tells Pebble to cut tables
+// around them.
 //
 // A flushed table that holds a shard's meta record, new messages and counts spans all older messages of the shard, so
-// a compaction would write those again. A table of new messages alone overlaps nothing, and moves down unread.
+// a compaction would write those again. A table of new messages alone overlaps nothing, and moves down unread. The
+// same holds for parked messages, and for the indexes that are in order of time or address.
 // Each cut costs two small tables in a flush, so quiet shards get none.
-type busyShards struct {
+type busyKinds struct {
 	mu sync.Mutex // Pebble calls under its own lock: take no other lock under mu
-	// scores holds the bytes of messages by the prefix of their incarnation. Each flush halves them.
-	scores map[[prefixLen]byte]int
+	// scores holds the bytes that were set. Each flush halves them.
+	scores map[kindPrefix]int
 }
 
-// messageBytes is what a relative key with a value of n bytes adds to a score.
-func messageBytes(key []byte, n int) int {
-	if len(key) == 0 || key[0] != MessageKind {
-		return 0
+// kindBytes counts what a batch sets, by the first byte of the relative key. Greater kinds are never busy.
+type kindBytes [32]int
+
+func (k *kindBytes) add(key []byte, valueBytes int) {
+	if len(key) > 0 && int(key[0]) < len(k) {
+		k[key[0]] += prefixLen + len(key) + valueBytes
 	}
-	return prefixLen + len(key) + n
 }
 
-// wrote adds to a score. Call it before the commit, which may begin a flush.
-func (b *busyShards) wrote(sp *space, n int) {
-	if n == 0 {
-		return
+// wrote adds to the scores. Call it before the commit, which may begin a flush.
+func (b *busyKinds) wrote(sp *space, set *kindBytes) {
+	for kind, n := range set {
+		if n >= fewBytes || n > 0 && kind == MessageKind {
+			var k kindPrefix
+			k[copy(k[:], sp.prefix)] = byte(kind)
+			b.raise(k, n)
+		}
 	}
+}
+
+func (b *busyKinds) raise(k kindPrefix, n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.scores == nil {
-		b.scores = make(map[[prefixLen]byte]int)
+		b.scores = make(map[kindPrefix]int)
 	}
-	b.scores[[prefixLen]byte(sp.prefix)] += n
+	b.scores[k] += n
 }
 
 // flushed halves the scores, and forgets those that hardly count.
-func (b *busyShards) flushed() {
+func (b *busyKinds) flushed() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for prefix, score := range b.scores {
+	for k, score := range b.scores {
 		if score < busyBytes/16 {
-			delete(b.scores, prefix)
+			delete(b.scores, k)
 		} else {
-			b.scores[prefix] = score / 2
+			b.scores[k] = score / 2
 		}
 	}
 }
 
-// nextCut is a pebble.SpanPolicyFunc. It returns the first place above start at which the messages of a busy shard
-// begin or end, or nil. A flush or compaction ends its table there, and asks again.
-func (b *busyShards) nextCut(start []byte) (_ pebble.SpanPolicy, cut []byte, _ error) {
+// nextCut is a pebble.SpanPolicyFunc. It returns the first place above start at which a busy kind begins or ends, or
+// nil. A flush or compaction ends its table there, and asks again.
+func (b *busyKinds) nextCut(start []byte) (_ pebble.SpanPolicy, cut []byte, _ error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for prefix, score := range b.scores {
+	for k, score := range b.scores {
 		if score < busyBytes {
 			continue
 		}
-		for _, kind := range [...]byte{MessageKind, MessageKind + 1} {
-			key := append(prefix[:], kind)
-			if bytes.Compare(key, start) > 0 && (cut == nil || bytes.Compare(key, cut) < 0) {
-				cut = key
+		for range 2 {
+			if bytes.Compare(k[:], start) > 0 && (cut == nil || bytes.Compare(k[:], cut) < 0) {
+				cut = append(cut[:0], k[:]...)
 			}
+			k[prefixLen]++
 		}
 	}
 	return pebble.SpanPolicy{}, cut, nil

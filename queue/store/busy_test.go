@@ -124,3 +124,19 @@ func TestInstalledAndStagedMessagesGetTablesOfTheirOwn(t *testing.T) {
 		require.NoError(t, stage.Commit(b))
 	}))
 }
+
+func TestEachBusyKindGetsTablesOfItsOwn(t *testing.T) {
+	s, p := openGrown(t, vfs.NewMem(), "db", 8<<20), newPublisher()
+	h := shard(t, s, 2)
+	require.Equal(t, 3, tablesMadeBy(s, func() {
+		b := h.NewBatch()
+		p.write(3000, func(key, value []byte) {
+			if key[0] == MessageKind {
+				key[0] += 5
+			}
+			b.Set(key, value)
+		})
+		require.NoError(t, h.Commit(b))
+	}), "meta, the busy kind, count")
+	require.Len(t, s.busy.scores, 1, "the small records get no score")
+}

@@ -70,7 +70,9 @@ func (i *Install) Set(key, value []byte) error {
 	i.space.put(op.Key, key)
 	copy(op.Value, value)
 	must(op.Finish())
-	i.shard.store.busy.wrote(i.space, messageBytes(key, len(value)))
+	var set kindBytes
+	set.add(key, len(value))
+	i.shard.store.busy.wrote(i.space, &set)
 	if i.b.Len() < installBatchBytes {
 		return nil
 	}

@@ -80,7 +80,7 @@ func (h *Shard) Commit(b *Batch) error {
 	if b.Empty() {
 		return b.Close()
 	}
-	h.store.busy.wrote(b.space, b.messageBytes)
+	h.store.busy.wrote(b.space, &b.set)
 	if b.disorder.worthSorting(b.Bytes()) {
 		b.b = sorted(h.store.db, b.b)
 	}

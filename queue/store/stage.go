@@ -187,7 +187,7 @@ func (g *Stage) Commit(b *Batch) error {
 	if err := g.errLocked(); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
-	g.shard.store.busy.wrote(b.space, b.messageBytes)
+	g.shard.store.busy.wrote(b.space, &b.set)
 	if err := g.shard.commitLocked(b.take()); err != nil {
 		return fmt.Errorf("commit to the stage of shard %d: %w", g.shard.id, err)
 	}

@@ -60,7 +60,7 @@ type Store struct {
 
 	health health
 	damage damageList
-	busy   busyShards
+	busy   busyKinds
 
 	removals removals
 	reads    shortReads
