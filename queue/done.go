@@ -188,11 +188,11 @@ func (t *tx) insertRange(s *rangeSet, l int, add laneRange) {
 		t.readFar(s, l, add.first)
 	}
 	if before, ok := t.rangeBelow(s, l, add.first); ok && before.last+lanes == add.first {
-		s.drop(l, before.first)
-		add.first = before.first // the same key is written again
+		add.first = before.first // Its key is written again. It stays in memory, so that rangeFrom need not read.
 	}
 	next := add.last + lanes
 	if top := &s.top[l]; next == top.first {
+		s.drop(l, add.first)
 		t.deleteRange(s, l, top.first)
 		top.first = add.first
 		s.dirty |= 1 << l
