@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"math/bits"
 	"runtime"
 	"sync/atomic"
@@ -98,15 +99,16 @@ func (f *dedupFilter) add(h dedupHash) {
 	}
 }
 
-// remove takes an id that is being forgotten. The filter is freed with the last id.
+// remove takes an id that is being forgotten. The filter is freed with its last id, also if it is half built.
 func (f *dedupFilter) remove(h dedupHash) {
 	if f.next != nil && f.of(h) == f.next {
 		f.next.removed++
 	}
-	if b := f.whole; b != nil {
-		if b.removed++; b.removed >= b.added {
-			*f = dedupFilter{}
-		}
+	if f.whole != nil {
+		f.whole.removed++
+	}
+	if b := cmp.Or(f.whole, f.next); b != nil && b.removed >= b.added {
+		*f = dedupFilter{}
 	}
 }
 

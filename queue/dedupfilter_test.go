@@ -98,3 +98,15 @@ func TestDedupFilterFollowsTheStoredIDs(t *testing.T) {
 	settle(t, q.Machine, q.now+5000)
 	require.Zero(t, q.DedupFilterBytes(), "the ids are forgotten")
 }
+
+func TestHalfBuiltDedupFilterIsFreed(t *testing.T) {
+	queue.LowerDedupFilterAfter(t, 100)
+	q := newWorkQueue(t, queue.QueueOptions{DedupMs: 1000})
+	q.sendNewIDs(0, 5000)
+	require.NoError(t, q.Reload())
+	q.sendNewIDs(5000, 400)
+	require.Less(t, q.sparedPercent(), 50)
+	require.Positive(t, q.DedupFilterBytes())
+	settle(t, q.Machine, q.now+5000)
+	require.Zero(t, q.DedupFilterBytes())
+}
