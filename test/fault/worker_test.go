@@ -66,18 +66,37 @@ func (w *keyWatch) end(key string, n int, ok bool) (total int) {
 	return w.total
 }
 
-func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) { keyOrderOverAKillOfTheHome(t, false) }
-
-func TestFaultKeyBatchesOverAKillOfTheHome(t *testing.T) { keyOrderOverAKillOfTheHome(t, true) }
-
-func keyOrderOverAKillOfTheHome(t *testing.T, batches bool) {
+func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 	rig.NeedsProcesses(t)
 	t.Parallel()
-	const keys, each = 50, 200
-	random, f := rig.NewRand(t), rig.NewFleet(t, 2, 1)
-	c := f.Client(client.Options{})
+	f := rig.NewFleet(t, 2, 1)
+	keyOrderOverAFaultOfTheHome(f, false, f.Host(1).Kill, f.Host(1).Start)
+}
+
+func TestFaultKeyBatchesOverAKillOfTheHome(t *testing.T) {
+	rig.NeedsProcesses(t)
+	t.Parallel()
+	f := rig.NewFleet(t, 2, 1)
+	keyOrderOverAFaultOfTheHome(f, true, f.Host(1).Kill, f.Host(1).Start)
+}
+
+// Unlike a dead home, this one goes on delivering for a while, and leaves the acks without an answer.
+func TestFaultKeyBatchesOverAHungDiskOfTheHome(t *testing.T) {
+	rig.NeedsProcesses(t)
+	t.Parallel()
+	f := rig.LayFleet(t, 2, 1)
+	disk := f.Host(1).MountDisk()
+	f.StartAll()
+	keyOrderOverAFaultOfTheHome(f, true, disk.Hang, disk.Thaw)
+}
+
+// keyOrderOverAFaultOfTheHome has host 1 as leader and home. Its fault lasts until all messages are handled.
+func keyOrderOverAFaultOfTheHome(f *rig.Fleet, batches bool, begin, end func()) {
+	const group, keys, each = rig.SQSGroup, 50, 200
+	t := f.T
+	random, c := rig.NewRand(t), f.Client(client.Options{})
 	require.NoError(t, c.EnsureQueue(t.Context(), "steps", client.QueueSpec{KeyOrder: true}))
-	require.NoError(t, c.EnsureGroup(t.Context(), "steps", "g", client.GroupSpec{
+	require.NoError(t, c.EnsureGroup(t.Context(), "steps", group, client.GroupSpec{
 		KeyBatches: true, UnlimitedAttempts: true, Delays: []time.Duration{time.Millisecond},
 	}))
 	var messages []client.Message
@@ -88,9 +107,7 @@ func keyOrderOverAKillOfTheHome(t *testing.T, batches bool) {
 	}
 	_, err := c.Publish(t.Context(), "steps", messages...)
 	require.NoError(t, err)
-	groups, err := c.ListGroups(t.Context(), "steps")
-	require.NoError(t, err)
-	home := f.Host(groups[0].HomeHost)
+	f.MoveLeaderAndHome(c, "steps", f.Host(1), f.Host(1))
 
 	w := &keyWatch{running: map[string]bool{}, finished: map[string]int{}, last: map[string]int{}, batches: batches}
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -112,9 +129,9 @@ func keyOrderOverAKillOfTheHome(t *testing.T, batches bool) {
 	}
 	done, began := make(chan error, 1), time.Now()
 	options := client.ConsumeOptions{Concurrency: 16, KeyBatches: batches}
-	go func() { done <- c.Consume(ctx, "steps", "g", handle, options) }()
+	go func() { done <- c.Consume(ctx, "steps", group, handle, options) }()
 	<-third.Done()
-	home.Kill()
+	begin()
 	rig.Eventually(t, 4*time.Minute, "all messages are handled", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -124,14 +141,14 @@ func keyOrderOverAKillOfTheHome(t *testing.T, batches bool) {
 		return nil
 	})
 	took := time.Since(began)
-	home.Start()
-	f.AwaitFinished("steps", "g", 2*rig.ReadyWithin) // The restarted host applies the whole run again.
+	end()
+	f.AwaitFinished("steps", group, 2*rig.ReadyWithin) // The restarted host applies the whole run again.
 	stop()
 	require.NoError(t, <-done)
 	require.Empty(t, w.faults)
 	require.Len(t, w.finished, keys)
 	require.Equal(t, w.finished, w.last, "each key has ended with its last message")
-	t.Logf("%d messages in order in %s; %d ran again after the kill", w.total, took, w.repeats)
+	t.Logf("%d messages in order in %s; %d ran again after the fault", w.total, took, w.repeats)
 }
 
 const (
