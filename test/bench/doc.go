@@ -24,7 +24,8 @@
 //   - crowd: 1,000 clients with connections of their own publish single messages to 8 queues. The result is the
 //     highest rate that holds for 60 s.
 //   - features: for each feature, such as dedup ids or key order, a queue is filled with 150,000 messages and then
-//     drained for at most -duration. The report sets each rate against that of plain messages.
+//     drained for at most -duration. Each fill waits up to 5 s for the servers to be idle. The report sets each rate
+//     against that of plain messages.
 //
 // Three more parts take minutes each, and run only if -rows names them:
 //

@@ -58,6 +58,9 @@ func (s *stage) saturate(ctx context.Context, m *meter, d time.Duration) (figure
 
 // fill publishes the row's messages, and measures from the first publish to the last confirmation.
 func (s *stage) fill(ctx context.Context, m *meter) (figures, error) {
+	if s.row.feature != nil {
+		s.awaitCalm(ctx)
+	}
 	w := newWindow(s, inFlight)
 	w.publish(ctx, func(sent int64) bool { return sent < int64(s.row.preload) })
 	if err := w.finish(ctx); err != nil {
@@ -74,6 +77,17 @@ func (s *stage) fill(ctx context.Context, m *meter) (figures, error) {
 		return figures{}, err
 	}
 	return w.figures(m)
+}
+
+// awaitCalm lets the servers finish what the last row has left, such as the deletion of its messages.
+func (s *stage) awaitCalm(ctx context.Context) {
+	const window, calm = 200 * time.Millisecond, 40 * time.Millisecond
+	await(ctx, 5*time.Second, func() bool {
+		before, _ := s.servers.cpu() // The meter reports a failure.
+		_ = pause(ctx, window)
+		after, _ := s.servers.cpu()
+		return after-before <= calm
+	})
 }
 
 // empty consumes what fill has published. It measures from the first delivery to the last, but for at most d.
