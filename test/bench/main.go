@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -20,6 +21,16 @@ import (
 // heapFloorBytes is allocated and never touched. The collector counts it as live, and so runs seldom. GOGC would do the
 // same, but the servers inherit the environment.
 const heapFloorBytes = 256 << 20
+
+// touchHeap makes the kernel map the memory that the load's garbage will take. Otherwise the first rows of a process
+// pay for the page faults, and the older client has a new process in each turn.
+func touchHeap() {
+	runtime.GC()
+	var before, now runtime.MemStats
+	for runtime.ReadMemStats(&before); now.NumGC <= before.NumGC; runtime.ReadMemStats(&now) {
+		runtime.KeepAlive(bytes.Repeat([]byte{1}, 4<<20))
+	}
+}
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == natsNode {
@@ -93,6 +104,7 @@ func run(ctx context.Context, args []string) error {
 	defer runtime.KeepAlive(floor)
 	began := time.Now()
 	b := newBench(o, dir, newBodies(poolBytes), os.Stdout)
+	touchHeap()
 	b.run(ctx, chosen, rows)
 	if o.resultsFile != "" {
 		return errors.Join(ctx.Err(), b.writeTurn(rows))
