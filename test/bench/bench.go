@@ -61,6 +61,9 @@ func (b *bench) turn(ctx context.Context, s system, rows []row) {
 		_, _ = b.measure(ctx, t, warmUpRow) // A system that has failed fails the next row too.
 	}
 	for _, r := range rows {
+		if s.maxBytes > 0 && r.bytes > s.maxBytes {
+			continue
+		}
 		var o outcome
 		o.figures, o.err = b.measure(ctx, t, r)
 		if ctx.Err() != nil {

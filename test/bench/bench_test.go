@@ -42,6 +42,16 @@ func TestSystemsTakeTurns(t *testing.T) {
 	})
 }
 
+func TestASystemLeavesOutBodiesThatAreTooLarge(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		small := (&fake{each: time.Millisecond}).system("small")
+		small.maxBytes = 1024
+		r := runFakes(t, "-rows=1 queue, 1 KiB,64 KiB", small)
+		require.Contains(t, r.output, "| publish, 1 queue, 1 KiB | 1,000 |")
+		require.Contains(t, r.output, "| publish, deliver, ack, 64 KiB | not run |")
+	})
+}
+
 func TestASystemThatDoesNotStartIsAResult(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		broken, good := &fake{startErr: errRefused}, &fake{each: time.Millisecond}

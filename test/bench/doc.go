@@ -36,7 +36,7 @@
 // The systems take turns in each part of each round, and another system goes first in each round. Only one system runs
 // at a time, and each turn starts with an empty directory. TierQ and the older TierQ take all parts, and JetStream the
 // first three. The other systems take backlog and crowd only if -only names them, and the floor and the bare engine
-// keep no backlog.
+// keep no backlog and take no bodies of 64 KiB.
 //
 // # The load
 //

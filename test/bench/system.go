@@ -55,6 +55,8 @@ type system struct {
 	long bool
 	// forgets is set if the system keeps no backlog.
 	forgets bool
+	// maxBytes, if set, is its largest body. It leaves out rows with larger ones.
+	maxBytes int
 	// features is set if its peer is a featurePeer.
 	features bool
 	// start runs the system's processes on s, and returns when they serve or ctx ends.
@@ -91,9 +93,11 @@ func systems(o *options) []system {
 		{name: "redis", title: "Redis", about: "streams, appendfsync always; one node, no failover",
 			missing: unless(haveRedis(), install+"redis-server"), start: startRedis},
 		{name: bare.Engine, title: "bare engine", about: "dragonboat and TierQ's log, with no state", forgets: true,
-			start: func(ctx context.Context, s *servers) (peer, error) { return startBare(ctx, s, bare.Engine) }},
+			maxBytes: bare.MaxBodyBytes,
+			start:    func(ctx context.Context, s *servers) (peer, error) { return startBare(ctx, s, bare.Engine) }},
 		{name: bare.Floor, title: "floor", about: "3 processes that pass bytes and fdatasync", forgets: true,
-			start: func(ctx context.Context, s *servers) (peer, error) { return startBare(ctx, s, bare.Floor) }},
+			maxBytes: bare.MaxBodyBytes,
+			start:    func(ctx context.Context, s *servers) (peer, error) { return startBare(ctx, s, bare.Floor) }},
 	}
 }
 

@@ -15,6 +15,9 @@ import "encoding/binary"
 // Hosts is the size of a fleet.
 const Hosts = 3
 
+// MaxBodyBytes is the largest body whose frame fits a buffer of 64 KiB.
+const MaxBodyBytes = 64<<10 - headBytes
+
 // The kinds of frames.
 const (
 	kindOpen      = 'O' // to a host: begin anew with as many queues as the queue byte says; confirmed once
