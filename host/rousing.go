@@ -10,6 +10,7 @@ import (
 	"github.com/tierq/tierq/host/internal/cold"
 	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
 )
 
 const (
@@ -24,6 +25,8 @@ const (
 	// secondTurnMs is how long after a due time the hosts that would not lead a shard wake it. A shard without a
 	// quorum is looked at again after that time too.
 	secondTurnMs = 5000
+	// laggardsEvery is how often a host looks for running replicas that lag behind its cold ones.
+	laggardsEvery = 2 * time.Second
 )
 
 // rouser wakes the cold replicas that nobody calls for: first those with a due time, and then the backlog. It leaves
@@ -33,6 +36,7 @@ type rouser struct {
 	engine *engine
 	notes  *notes
 	roster *roster.Roster
+	peers  *peer.Peers
 	waker  *waker
 
 	room     task.Bell // a wake has ended, or the backlog has grown
@@ -69,6 +73,7 @@ func (o *rouser) leavesCold(p catalog.Placement, r catalog.Replica) bool {
 func (o *rouser) run(ctx context.Context) {
 	ticker := time.NewTicker(rouseEvery)
 	defer ticker.Stop()
+	laggards := time.Tick(laggardsEvery)
 	o.roused = map[uint64]time.Duration{}
 	for {
 		select {
@@ -77,10 +82,44 @@ func (o *rouser) run(ctx context.Context) {
 		case <-o.room:
 		case <-ticker.C:
 			maps.DeleteFunc(o.roused, o.hasEnded)
+		case <-laggards:
+			o.findLaggards()
 		}
 		for ctx.Err() == nil && o.notes.on() && o.underWay.Load() < rousesAtOnce && o.next() {
 		}
 	}
+}
+
+// findLaggards adds a cold replica to the backlog if another host runs a full replica with a shorter log. That replica
+// may be unable to wake the shard: it does not campaign if it has missed its own promotion.
+func (o *rouser) findLaggards() {
+	if !o.notes.on() {
+		return
+	}
+	for _, hostID := range o.roster.Others() {
+		if !o.roster.Up(hostID) {
+			continue
+		}
+		for _, shard := range o.peers.Running(hostID) {
+			if o.isAheadOf(hostID, shard) {
+				o.notes.Postpone(shard)
+			}
+		}
+	}
+}
+
+func (o *rouser) isAheadOf(hostID, shard uint64) bool {
+	if _, runs := o.engine.SelfReplica(shard); runs || o.waker.underWay(shard) != nil {
+		return false
+	}
+	p, own, ok := o.notes.own(shard)
+	other, placed := p.OnHost(hostID)
+	if !ok || !placed || !isFullVoter(own) || other.Birth == catalog.BirthWitness || other.State.Gone() {
+		return false
+	}
+	note, noted := o.notes.of(shard, own)
+	got, _ := o.roster.Reported(hostID, shard)
+	return noted && !got.Cold && got.Replica == uint64(other.ID) && roster.CompareLogs(got, note.ShardReport) < 0
 }
 
 func (o *rouser) hasEnded(shard uint64, woken time.Duration) bool {

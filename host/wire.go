@@ -127,7 +127,8 @@ func wireMessages(h *RaftHost) {
 	h.cold.roster, h.cold.peers = h.roster, h.peers
 	h.cold.waker = newWaker(s, h.engine, h.cold.notes, h.roster, h.copies)
 	h.cold.rouser = &rouser{
-		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, waker: h.cold.waker, room: task.NewBell(),
+		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, peers: h.peers, waker: h.cold.waker,
+		room: task.NewBell(),
 	}
 	h.transports = &transports{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, lineage: st.lineage, peers: h.peers,

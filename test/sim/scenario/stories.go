@@ -97,6 +97,27 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A rebuilt replica is promoted while its host is down, and the shard goes cold. That replica cannot campaign.
+	"promoted-while-away": func(r *run) {
+		s := plainSettings("FFW", disk.Strict)
+		s.config.Cold = coolsAtOnce
+		u, q := withMessages(r, s)
+		for wait := 100 * ms; wait < 2500*ms; wait += 50 * ms {
+			u.send(q, 1)
+			follower := u.hosts[0]
+			if follower == u.leaderOf(q) {
+				follower = u.hosts[1]
+			}
+			u.rebuild(q, follower)
+			time.Sleep(wait)
+			u.powerOff(follower)
+			time.Sleep(8 * sec)
+			u.open()
+			u.awaitMoves()
+		}
+		u.verify()
+	},
+
 	// A leader with a wrong clock cannot give a new partition its options, so the consumer comes before the key order.
 	"consumer-before-options": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
