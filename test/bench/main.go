@@ -25,11 +25,8 @@ const heapFloorBytes = 256 << 20
 // touchHeap makes the kernel map the memory that the load's garbage will take. Otherwise the first rows of a process
 // pay for the page faults, and the older client has a new process in each turn.
 func touchHeap() {
+	runtime.KeepAlive(bytes.Repeat([]byte{1}, heapFloorBytes+poolBytes)) // Garbage grows as large as the live heap.
 	runtime.GC()
-	var before, now runtime.MemStats
-	for runtime.ReadMemStats(&before); now.NumGC <= before.NumGC; runtime.ReadMemStats(&now) {
-		runtime.KeepAlive(bytes.Repeat([]byte{1}, 4<<20))
-	}
 }
 
 func main() {
