@@ -150,7 +150,7 @@ func drillNoLeader(d *drilling) {
 func drillDiskLow(d *drilling) {
 	f := rig.LayFleet(d.t, 2, 1)
 	for _, h := range f.Full() {
-		rig.MountSmall(d.t, h.Dir, 192<<20)
+		h.MountSmall(192 << 20)
 		h.Configure("low_space_bytes: 67108864\n")
 	}
 	f.StartAll()

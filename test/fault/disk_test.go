@@ -29,7 +29,7 @@ func TestFaultLowSpace(t *testing.T) {
 	rig.NewRand(t)
 	f := rig.LayFleet(t, 2, 1)
 	for _, h := range f.Full() {
-		rig.MountSmall(t, h.Dir, 192<<20)
+		h.MountSmall(192 << 20)
 		raw, err := os.ReadFile(h.Config)
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(h.Config, append([]byte("low_space_bytes: 67108864\n"), raw...), 0o600))

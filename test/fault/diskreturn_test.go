@@ -134,14 +134,9 @@ func TestSmallDiskFollowsADrainedQueue(t *testing.T) {
 func TestSmallDiskResumes(t *testing.T) {
 	inBothLayouts(t, func(t *testing.T, f *rig.Fleet) {
 		for _, h := range f.Full() {
-			rig.MountSmall(t, h.Dir, 1<<30)
+			h.MountSmall(1 << 30)
 			h.Configure("low_space_bytes: 192MiB\n")
 		}
-		t.Cleanup(func() { // before the disks go
-			for _, h := range f.Hosts {
-				h.Kill()
-			}
-		})
 		f.StartAll()
 		c, filler := f.Client(client.Options{}), f.Client(client.Options{PublishTimeout: 5 * time.Second})
 		create := func(queue string) {

@@ -29,14 +29,9 @@ func smallDisks(t *testing.T, ids ...uint64) (*rig.Fleet, *client.Client) {
 	f := rig.LayFleet(t, 2, 1)
 	for _, id := range ids {
 		h := f.Host(id)
-		rig.MountSmall(t, h.Dir, 192<<20)
+		h.MountSmall(192 << 20)
 		require.NoError(t, os.WriteFile(h.Config, []byte("low_space_bytes: 33554432\n"+f.YAML(h)), 0o600))
 	}
-	t.Cleanup(func() { // before the disks go
-		for _, h := range f.Hosts {
-			h.Kill()
-		}
-	})
 	for _, h := range f.Hosts {
 		h.Start()
 	}

@@ -66,7 +66,7 @@ func TestSteady(t *testing.T) {
 	require.Zero(t, os.Geteuid(), "mounts file systems: run as root")
 	f := rig.LayFleet(t, 2, 1)
 	for _, h := range f.Hosts {
-		rig.MountSmall(t, h.Dir, steadyDiskBytes)
+		h.MountSmall(steadyDiskBytes)
 	}
 	bytesPerSecond := *turnsFlag * steadyDiskBytes / (30 * time.Minute).Seconds()
 	s := newSteady(f, "", pace{

@@ -17,14 +17,19 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// MountSmall makes dir a file system of its own, of so many bytes in memory, until the test ends.
-func MountSmall(t *testing.T, dir string, size int64) {
+// MountSmall makes the data directory of a host that has not started yet a file system of its own, of so many bytes in
+// memory, until the fleet has ended.
+func (h *Host) MountSmall(size int64) {
+	t, dir := h.Fleet.T, h.Dir
 	t.Helper()
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
 		t.Skipf("needs the right to mount a small file system: %v", err)
 	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	h.Fleet.mounts = append(h.Fleet.mounts, mount{
+		thaw:    func() {},
+		unmount: func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) },
+	})
 }
 
 // PublishMiB publishes 1 MiB that does not compress, in bodies of the given size.

@@ -30,6 +30,14 @@ type Fleet struct {
 	Tenant string // of its clients; empty: the default one
 
 	clients *atomic.Uint64 // how many were made
+	mounts  []mount
+}
+
+// mount is a file system that holds a host's data. The fleet removes it, because that must wait until the host has
+// ended: a host that loses its directory panics at its next flush.
+type mount struct {
+	thaw    func() // lets a host that waits for the file system be killed
+	unmount func()
 }
 
 // NewFleet starts full hosts and witnesses and waits until all are ready.
@@ -105,7 +113,15 @@ func (f *Fleet) clean() {
 		if f.T.Failed() && h.Running() {
 			h.keepStacks()
 		}
+	}
+	for _, m := range f.mounts {
+		m.thaw()
+	}
+	for _, h := range f.Hosts {
 		h.Kill()
+	}
+	for _, m := range f.mounts {
+		m.unmount()
 	}
 	for _, h := range f.Hosts {
 		if line := h.Panicked(); line != "" {

@@ -75,8 +75,11 @@ func (d *Disk) removeAtEnd() {
 	input, err := remover.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, remover.Start())
-	t.Cleanup(func() {
-		assert.NoError(t, errors.Join(d.root.Close(), input.Close(), remover.Wait()), "unmount %s", d.host.Dir)
+	d.host.Fleet.mounts = append(d.host.Fleet.mounts, mount{
+		thaw: func() { _ = d.ioctl(ioctlThaw) }, // It fails if the disk is not frozen.
+		unmount: func() {
+			assert.NoError(t, errors.Join(d.root.Close(), input.Close(), remover.Wait()), "unmount %s", d.host.Dir)
+		},
 	})
 }
 
