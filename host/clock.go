@@ -47,7 +47,9 @@ type Clock struct {
 
 	peers          func() []time.Duration
 	confirmedPeers func() []time.Duration // the same for the hosts' confirmed times
-	single         func() bool            // no other host has a say
+	single         func() bool            // one host holds the whole catalog
+	hasOthers      func() bool            // the catalog or the configuration lists another host
+	start          clockStart
 
 	// onSkew, if set, hears whenever the wall clock is refused, or taken up again. It is called under mu.
 	onSkew func(refused bool)
@@ -60,7 +62,8 @@ type Clock struct {
 func newClock(wall func() time.Time, boot func() time.Duration, peers func() []time.Duration) *Clock {
 	c := &Clock{wall: wall, boot: boot, peers: peers}
 	c.accepted, c.at = wall().UnixMilli(), boot()
-	c.nextRead = c.at
+	c.nextRead, c.start.boot = c.at, c.at
+	c.hasOthers = func() bool { return !c.single() }
 	c.confirmedPeers, c.single = func() []time.Duration { return nil }, func() bool { return true }
 	return c
 }
@@ -87,6 +90,10 @@ func (c *Clock) Wall() (queue.Stamp, error) {
 func (c *Clock) Compared() (queue.Stamp, error) {
 	t, err := c.now()
 	if t.uncompared {
+		if !c.hasOthers() {
+			return 0, code.New(code.ClockSkew, "the machine has just booted, and its clock is far from the last "+
+				"recorded time: repeat the call %v after the boot, or see RB-17 of the runbook", clockSyncWait)
+		}
 		return 0, code.New(code.ClockSkew, "this host has not compared its clock with another host's yet: "+
 			"repeat the call, or ask another host")
 	}
@@ -97,6 +104,7 @@ func (c *Clock) Compared() (queue.Stamp, error) {
 type hostTime struct {
 	earliest, latest queue.Stamp
 	uncompared       bool
+	recorded         queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
 }
 
 func (c *Clock) now() (hostTime, error) {
@@ -110,7 +118,10 @@ func (c *Clock) now() (hostTime, error) {
 		return hostTime{}, code.New(code.ClockSkew, "%s", code.ClockSkew.Info().Text)
 	}
 	earliest, doubt := c.goesByLocked(now), queue.Stamp((c.latest - c.earliest).Milliseconds())
-	return hostTime{earliest: earliest, latest: earliest + doubt, uncompared: c.standing == clockUncompared}, nil
+	return hostTime{
+		earliest: earliest, latest: earliest + doubt,
+		uncompared: c.standing == clockUncompared, recorded: queue.Stamp(c.start.recorded),
+	}, nil
 }
 
 // confirmedMs implements peer.Config.ConfirmedMs.
@@ -138,7 +149,7 @@ func (c *Clock) readLocked(now time.Duration) {
 	confirms := false
 	switch low, high := medians(append(slices.Clone(others), 0)); {
 	case len(others) == 0:
-		c.skewed, confirms = step.Abs() > wallStep, c.single()
+		c.skewed, confirms = c.judgeAloneLocked(wall, now, step)
 		if !confirms && !c.confirmed {
 			c.standing = clockUncompared
 		}

@@ -30,7 +30,7 @@ const (
 // AwaitCompared is Compared for a user's call, which may come a moment after the host's start.
 func (c *Clock) AwaitCompared() (queue.Stamp, error) {
 	for {
-		if t, _ := c.now(); !t.uncompared || !c.mayWait(time.Now()) {
+		if t, _ := c.now(); !t.uncompared || !c.hasOthers() || !c.mayWait(time.Now()) {
 			return c.Compared()
 		}
 		time.Sleep(comparePoll)

@@ -158,6 +158,7 @@ func (h *RaftHost) startTasks() {
 	h.tasks.Go(h.isolation.run)
 	h.tasks.Go(h.catchUp.run)
 	h.tasks.Go(h.monitor.run)
+	h.tasks.Go(func(ctx context.Context) { h.clock.keepRecord(ctx, h.cfg.DataDir, h.log) })
 	h.tasks.Go(h.sleep.watch)
 	h.tasks.Go(h.sleep.pulses.run)
 	h.tasks.Go(h.cold.cooler.run)

@@ -74,8 +74,11 @@ type ShardTime struct {
 func shardTime(t hostTime, shard queue.Stamp) ShardTime {
 	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard)}
 	out.Wall = min(out.Stamp, t.latest)
-	if t.uncompared && shard != 0 {
+	switch {
+	case t.uncompared && shard != 0:
 		out.Stamp = shard
+	case t.uncompared && t.recorded != 0: // The shard is new, or its replica has yet to replay the shard's clock.
+		out.Stamp = min(out.Stamp, t.recorded)
 	}
 	return out
 }

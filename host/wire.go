@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/forming"
 	"github.com/tierq/tierq/host/internal/hold"
 	"github.com/tierq/tierq/host/internal/moves"
@@ -27,6 +28,8 @@ func wire(h *RaftHost, peerPort net.Listener) {
 	h.clock.onDispute = func(disputed bool) { logDispute(h.log, disputed) }
 	h.clock.confirmedPeers = h.peers.ConfirmedClockOffsets
 	h.clock.single = func() bool { return h.Catalog().Single() }
+	h.clock.hasOthers = func() bool { return len(h.storage.cache.Others()) > 0 }
+	h.clock.start.recorded = int64(datadir.ReadClock(h.cfg.DataDir))
 	wireFleet(h)
 	wireMessages(h)
 	wireReplicas(h)

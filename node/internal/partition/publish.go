@@ -60,7 +60,7 @@ func (p *Partition) awaitLead(ctx context.Context, size int) error {
 func (p *Partition) Begin(ctx context.Context, r *api.Publish, deadline time.Time,
 	done func(api.PublishReply, error)) bool {
 	leader, _, _, known := p.raft.Leader()
-	if !known || leader != p.self || !p.configured.Load() {
+	if !known || leader != p.self || !p.configured.Load() || p.raft.Wall() == 0 {
 		return false
 	}
 	if meta := p.reader.Meta(); meta.FormatLevel < max(queue.LevelLife, r.Publish.Level()) || p.keepsTooLong(meta) {
@@ -107,6 +107,8 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 			return publishOutcome{err: err}
 		}
 	}
+	// A message's life begins at this host's time, so the first comparison of clocks after a start comes first.
+	p.raft.AwaitWall()
 	strict, err := p.admit(&pub, delays, func() int { return p.awaitInSync(ctx) })
 	if level := pub.Level(); err == nil {
 		err = p.needLevel(ctx, level, api.PublishFieldsOf(level))

@@ -51,6 +51,11 @@ func (u *users) beginAsSingle() {
 	u.powerOff(u.hosts[0])
 	u.config.Single, u.config.Hosts = false, all
 	u.start(u.hosts...)
+	u.growSingle()
+}
+
+// growSingle replicates a single server's queues to the other hosts, in the background.
+func (u *users) growSingle() {
 	u.working.Go(func() {
 		u.within(createTime, "recovery: a single server does not grow", func(ctx context.Context) error {
 			r, err := u.client.Replicate(ctx, false) // `tierq replicate` repeats the call in the same way.

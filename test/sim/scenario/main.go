@@ -20,11 +20,10 @@ func scenarios() map[string]func(*run) {
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }
 	}
-	for name, story := range stories {
-		all["story/"+name] = story
-	}
-	for name, story := range grayStories {
-		all["story/"+name] = story
+	for _, set := range []map[string]func(*run){stories, grayStories, bootClockStories} {
+		for name, story := range set {
+			all["story/"+name] = story
+		}
 	}
 	return all
 }

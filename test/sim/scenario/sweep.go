@@ -25,6 +25,7 @@ var sweeps = map[string]func(*run) (u *users, operation func()){
 		pick(r, u.kill, u.powerOff)(u.hosts...)
 		return u, u.open
 	},
+	"boot-clock": sweepBootClock,
 	"birth": func(r *run) (*users, func()) {
 		u, _ := withMessages(r, r.anySettings("FFW", "FFW", "FFF"))
 		return u, func() { u.send(u.awaitQueue(u.plainWorkload()), 1) }
