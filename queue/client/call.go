@@ -98,6 +98,8 @@ type how struct {
 	brisk bool
 	// failed, if set, hears of every try that failed.
 	failed func(*code.Error)
+	// turn, if set, follows the pause after a refusal, and may hold the next try back until its context ends.
+	turn func(context.Context, *code.Error) error
 	// from, if set, receives the address that answered.
 	from *string
 	// first, if set, is a try that was made before the call.
@@ -243,7 +245,8 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 	if e.Cause != nil && !answeredError(e) {
 		return nil // the link pauses; with another address at hand this call does not
 	}
-	if t.c.sleep(ctx, t.c.retryPause(t.refused, e)) != nil || t.h.mutates && !t.maybe && endsSoon(ctx) {
+	if t.c.sleep(ctx, t.c.retryPause(t.refused, e)) != nil || t.h.turn != nil && t.h.turn(ctx, e) != nil ||
+		t.h.mutates && !t.maybe && endsSoon(ctx) {
 		return t.outOfTime(ctx)
 	}
 	t.refused++
@@ -253,16 +256,11 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 // withReason returns e, and adds the last answer's reason if e has none: a try that times out or breaks must not hide
 // why the tries before it were refused.
 func (t *tries) withReason(e *code.Error) *code.Error {
-	switch {
-	case code.Is(e, code.NotOwner, code.NotReplica, code.StaleLeader): // These only say where to go.
-	case httpStatus(e.Cause) != 0, answeredError(e) && !code.Is(e, code.DeadlineExceeded, code.QuorumLost):
+	if givesReason(e) {
 		t.answer = e
-	case t.answer != nil && code.Is(e, code.DeadlineExceeded, code.QuorumLost, code.Unavailable):
-		told := *e
-		told.Text = cmp.Or(e.Text, e.Code.Info().Text) + "; the last answer was: " + t.answer.Error()
-		return &told
+		return e
 	}
-	return e
+	return withRefusal(e, t.answer)
 }
 
 // leastTry is the time that must be left for the repeat of a refused change. If the deadline cut that try short, the
@@ -432,18 +430,28 @@ func answeredError(e *code.Error) bool {
 // second learns of the new one soon after it is there.
 const electionPause = 300 * time.Millisecond
 
-// retryPause is the pause after the nth refusal: what the host asked for, or full jitter over a doubling bound.
+// retryPause is the pause after the nth refusal: full jitter over a doubling bound, and at least what the host has
+// asked for.
 func (c *Client) retryPause(n int, e *code.Error) time.Duration {
+	asked := time.Duration(e.RetryAfterMs) * time.Millisecond
 	limit := c.opts.RetryCap
-	switch e.Code {
-	case code.NotOwner, code.NotReplica, code.NoLeader, code.StaleLeader:
+	if awaitsFailover(e) {
 		limit = min(limit, electionPause)
 	}
-	d := c.jitter(c.opts.RetryBase, limit, n)
-	if asked := time.Duration(e.RetryAfterMs) * time.Millisecond; asked > 0 {
-		d = asked + c.jitter(asked, c.opts.RetryCap, 0)/4
+	d := c.jitter(max(c.opts.RetryBase, min(asked, limit)), limit, n)
+	if asked > 0 {
+		d = max(d, asked+c.jitter(asked, c.opts.RetryCap, 0)/4)
 	}
 	return max(d, time.Millisecond)
+}
+
+// awaitsFailover reports whether a refusal may end with the choice of a leader or a home.
+func awaitsFailover(e *code.Error) bool {
+	switch e.Code {
+	case code.NotOwner, code.NotReplica, code.NoLeader, code.StaleLeader, code.ReadOnlyDegraded:
+		return true
+	}
+	return e.Code == code.Unavailable && e.RetryAfterMs > 0 // A host could not forward the call.
 }
 
 // reconnectPause is the pause of a link before its nth reconnect.

@@ -113,6 +113,11 @@ func unreachableText(addr string, e code.Effect, err error) string {
 	return "cannot reach " + addr + ": check the address and that the host runs"
 }
 
+// isBackpressure reports whether err, which may be nil, is a host's BACKPRESSURE.
+func isBackpressure(err error) bool {
+	return code.Is(err, code.Backpressure) || code.Code(tierqv1.DetailOf(err).GetCode()) == code.Backpressure
+}
+
 // verdict is what to do about a failed try.
 type verdict uint8
 

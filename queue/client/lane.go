@@ -47,6 +47,7 @@ type lane struct {
 	room      chan struct{} // one token: there may be room again
 	pollUntil time.Time     // streams are not offered: poll until then
 	slow      int           // streams in a row that were accepted and said nothing
+	refused   int           // streams in a row that were refused with BACKPRESSURE
 }
 
 func newLane(l *consumer, number uint32, window, windowB int) *lane {
@@ -62,6 +63,10 @@ const (
 	pollFor = time.Minute
 	// slowStreams is how many streams in a row may say nothing before a lane polls: a proxy may hold them back.
 	slowStreams = 2
+	// refusedStreams is how many streams in a row may get BACKPRESSURE before a lane polls, for pollRefusedFor. A host
+	// that is short of memory takes no new stream, but it serves receives, and needs them to recover.
+	refusedStreams = 3
+	pollRefusedFor = 10 * time.Second
 	// longSession is what counts as a stream that worked, also when it brought nothing.
 	longSession = time.Second
 	// closeTimeout bounds the wait for the host's end of a stream.
@@ -196,6 +201,12 @@ func (n *lane) mustPoll(e *code.Error) bool {
 	if errors.Is(e.Cause, errNoStart) {
 		n.slow++
 	}
+	if e.Code == code.Backpressure {
+		if n.refused++; n.refused >= refusedStreams {
+			n.pollUntil = n.l.c.opts.Clock.Now().Add(pollRefusedFor)
+			return true
+		}
+	}
 	if !noStreams(e) && n.slow < slowStreams {
 		return false
 	}
@@ -302,7 +313,7 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 // begin makes s the present session.
 func (n *lane) begin(s *session, first *tierqv1.ConsumeResponse) {
 	n.mu.Lock()
-	n.session, n.older, n.olderB, n.slow = s, n.held, n.heldB, 0
+	n.session, n.older, n.olderB, n.slow, n.refused = s, n.held, n.heldB, 0, 0
 	s.windowed = first.GetStarted().GetWindowed()
 	if n.confirm && s.windowed {
 		n.confirm, s.awaiting = false, n.nextIDLocked()

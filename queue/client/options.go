@@ -85,7 +85,8 @@ type Options struct {
 	ReconnectBase time.Duration
 	ReconnectCap  time.Duration
 	// RetryBase and RetryCap bound the pause before a call that a reachable host refused for now (no leader,
-	// backpressure) is tried again. Default to 50ms and 2s.
+	// backpressure) is tried again: a random part of base × 2^n, at most the cap. A pause that the host asks for is the
+	// minimum, and replaces a smaller base. Default to 50ms and 2s.
 	RetryBase time.Duration
 	RetryCap  time.Duration
 	// RefreshEvery is how often the addresses of the fleet's hosts are asked for. Defaults to 60s; below 0: never.

@@ -180,6 +180,8 @@ type placer struct {
 	hearing    atomic.Bool   // what was heard in passing is being asked for
 	receives   atomic.Uint32 // that have gone from home to home
 
+	refusal lastRefusal // of the call that asks for the partitions
+
 	knownMu sync.Mutex    // below mu
 	queueID uint64        // that has them
 	grown   chan struct{} // closed and replaced when it comes to have more
@@ -235,7 +237,9 @@ func (l *placer) ask() {
 	defer l.c.wg.Done()
 	for {
 		ctx, cancel := context.WithDeadline(l.c.base, l.lastDeadline())
-		at, err := l.c.locate(ctx, l.queue)
+		h := read(route{})
+		h.failed = l.refusal.hear
+		at, err := l.c.locateBy(ctx, h, l.queue)
 		cancel()
 		if l.asked(at, err) {
 			return
@@ -263,6 +267,7 @@ func (l *placer) asked(at located, err error) bool {
 	list := l.waiting
 	l.waiting = nil
 	if err == nil {
+		l.refusal.Store(nil)
 		n := l.know(at)
 		for _, w := range list {
 			l.placeLocked(w.p, w.msgs, n)
@@ -271,6 +276,9 @@ func (l *placer) asked(at located, err error) bool {
 		return true
 	}
 	e := callError(err)
+	if e.Code == code.DeadlineExceeded && e.Text == "" { // The call has had no try.
+		e = withRefusal(e, l.refusal.Load())
+	}
 	again := worthWaiting(e) && !l.c.opts.FailFast && l.c.base.Err() == nil
 	for _, w := range list {
 		if again && time.Now().Before(w.p.deadline) {
@@ -302,7 +310,7 @@ func (l *placer) abandon(p *publish, e *code.Error) bool {
 			if l.c.router.allFailed() {
 				e = l.c.noHostAnswers(e.Cause)
 			}
-			p.failAll(e)
+			p.failAll(withRefusal(e, l.refusal.Load()))
 			return true
 		}
 	}

@@ -70,7 +70,7 @@ func (f *Future) Wait(ctx context.Context) (Published, error) {
 		rs, err := f.p.outcome()
 		return rs[0], err
 	case <-ctx.Done():
-		return Published{}, waitEnded(ctx, "the publish is still being tried")
+		return Published{}, withRefusal(waitEnded(ctx, "the publish is still being tried"), f.p.refusal())
 	}
 }
 
@@ -95,7 +95,7 @@ func (c *Client) flush(ctx context.Context) error {
 		case <-p.done:
 		case <-ctx.Done():
 			if left := len(c.open.all()); left > 0 {
-				return waitEnded(ctx, fmt.Sprintf("%d publishes are not answered", left))
+				return withRefusal(waitEnded(ctx, fmt.Sprintf("%d publishes are not answered", left)), p.refusal())
 			}
 			return nil
 		}
@@ -273,10 +273,11 @@ func (p *publish) outcome() ([]Published, error) {
 
 // partial copies what is known of p, which is not through.
 func (p *publish) partial() ([]Published, error) {
+	unanswered := code.Maybe(code.QuorumLost, nil, "the caller's time ran out before the answer: the outcome is unknown")
+	unanswered = withRefusal(unanswered, p.refusal())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rs := slices.Clone(p.results)
-	unanswered := code.Maybe(code.QuorumLost, nil, "the caller's time ran out before the answer: the outcome is unknown")
 	for i := range rs {
 		if rs[i].Err == nil && rs[i].Address == 0 {
 			rs[i].Err = unanswered

@@ -57,6 +57,9 @@ func (c *Client) resettle(ctx context.Context, out []Settled, worth func(*code.E
 		}
 		results, _ := try(again)
 		for i, r := range results {
+			if r.Err != nil && ctx.Err() != nil { // The deadline may have cut this try short.
+				r.Err = withRefusal(r.Err, open[i].Err)
+			}
 			if r.Err != nil {
 				r.Err = sticky(r.Err, open[i].Err.Effect == code.EffectMaybe)
 			}

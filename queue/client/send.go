@@ -226,7 +226,7 @@ func (s *stream) pipeTried(p *pipe, a pipeAnswer) {
 	s.pipeMu.Lock()
 	defer s.pipeMu.Unlock()
 	switch {
-	case proven, refusedAtTheDoor(a.err): // No proxy has held the pipe back.
+	case proven, refusedAtTheDoor(a.err), isBackpressure(a.err): // No proxy has held the pipe back.
 		s.silent = 0
 	case !usable && p != s.silentPipe:
 		s.silentPipe = p

@@ -39,6 +39,7 @@ type streamKey struct {
 //     begun only for a random producer id: the caller's own may be the next process's too, which would then send the same seqs.
 //  5. In line, when a message in flight is refused or comes back, nothing new is sent until all in flight are answered; then
 //     what is left is numbered anew behind the last stored one.
+//  6. After BACKPRESSURE only the oldest batch is repeated. Each stored request then allows one more batch in flight.
 type stream struct {
 	c   *Client
 	key streamKey
@@ -60,6 +61,8 @@ type stream struct {
 	// pendingBytes is the size of pending, or more while some of that was given up on.
 	pendingBytes int
 	fill         fill
+	throttle     throttle
+	refusal      lastRefusal
 	impatient    *time.Timer // ends the wait for a request that hangs
 	waiting      bool        // impatient runs
 	expiry       *time.Timer // answers pending messages whose time ran out
@@ -75,6 +78,7 @@ type stream struct {
 // batch is one request's worth of messages in seq order, in flight until all are answered.
 type batch struct {
 	items    []*item
+	firstSeq uint64
 	began    time.Time
 	deadline time.Time
 	direct   *directTry      // nil: the first try was not direct
@@ -196,7 +200,7 @@ func (s *stream) pumpLocked() {
 }
 
 func (s *stream) maySendLocked() bool {
-	if s.closed || s.holding > 0 || len(s.pending) == 0 {
+	if s.closed || s.holding > 0 || len(s.pending) == 0 || !s.throttle.allows(len(s.batches)) {
 		return false
 	}
 	limit, pipes := s.c.opts.MaxBatchesInFlight, s.pipes()
@@ -297,6 +301,7 @@ func (s *stream) takeLocked() *batch {
 	if len(s.pending) == 0 {
 		s.pending, s.pendingBytes = nil, 0 // let the array go
 	}
+	b.firstSeq = s.nextSeq
 	for _, it := range b.items {
 		it.seq = s.nextSeq
 		s.nextSeq++
@@ -363,7 +368,8 @@ func (s *stream) expire() {
 			}
 			return false
 		}
-		s.failOneLocked(it, code.New(code.DeadlineExceeded, "the time ran out while earlier messages of this producer were being tried"))
+		late := code.New(code.DeadlineExceeded, "the time ran out while earlier messages of this producer were being tried")
+		s.failOneLocked(it, withRefusal(late, s.refusal.Load()))
 		return true
 	})
 	if !next.IsZero() {
@@ -425,6 +431,7 @@ func (s *stream) run(b *batch, req *tierqv1.PublishRequest, sent []*item, first 
 		h := s.how()
 		h.from, h.first = &from, first
 		h.failed = func(e *code.Error) { s.tryFailed(b, sent, e); s.tellRefused(e) }
+		h.turn = func(ctx context.Context, e *code.Error) error { return s.awaitTurn(ctx, b, e) }
 		res, err := call(b.ctx, s.c, h, s.publishStub(b.placed), req)
 		if pause, more := s.take(b, sent, res, err, from); !more || !s.rest(b, pause) {
 			return
@@ -451,7 +458,8 @@ func (s *stream) take(b *batch, sent []*item, res *tierqv1.PublishResponse, err 
 
 // rest pauses before b's next request, or finishes b and returns false.
 func (s *stream) rest(b *batch, pause time.Duration) bool {
-	if s.c.sleep(b.ctx, pause) != nil || pause > time.Millisecond && endsSoon(b.ctx) || !s.again(b) {
+	if s.c.sleep(b.ctx, pause) != nil || s.awaitTurn(b.ctx, b, b.lastRefuse) != nil ||
+		pause > time.Millisecond && endsSoon(b.ctx) || !s.again(b) {
 		s.finish(b)
 		return false
 	}
@@ -499,6 +507,8 @@ func (s *stream) tryFailed(b *batch, sent []*item, e *code.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.holdLocked(b)
+	s.throttle.hear(e)
+	s.refusal.hear(e)
 	if e.Effect == code.EffectMaybe {
 		for _, it := range sent {
 			it.maybe = true
@@ -561,6 +571,8 @@ func (s *stream) refusedLocked(b *batch, sent []*item, e *code.Error) time.Durat
 	}
 	if e.Code == code.DeadlineExceeded && b.lastRefuse != nil {
 		e = b.lastRefuse
+	} else if e.Code == code.DeadlineExceeded && e.Text == "" { // The batch has had no try.
+		e = withRefusal(e, s.refusal.Load())
 	}
 	if blamesOne(e) {
 		s.failLocked(sent, e) // the only one in its request
@@ -595,6 +607,7 @@ func (s *stream) answeredLocked(b *batch, sent []*item, res *tierqv1.PublishResp
 		return 0
 	}
 	var pause time.Duration
+	var refusal *code.Error
 	known := false
 	b.chunk *= 2
 	for i, r := range res.Results {
@@ -617,7 +630,7 @@ func (s *stream) answeredLocked(b *batch, sent []*item, res *tierqv1.PublishResp
 			fallthrough
 		case c.Info().Class == code.ClassTransient || c == code.StaleLeader:
 			s.holdLocked(b)
-			b.lastRefuse = e
+			b.lastRefuse, refusal = e, e
 			pause = max(pause, s.c.retryPause(b.refused, e))
 		default:
 			s.failOneLocked(it, e)
@@ -625,6 +638,10 @@ func (s *stream) answeredLocked(b *batch, sent []*item, res *tierqv1.PublishResp
 	}
 	if known {
 		s.storedAt = time.Now()
+		s.throttle.widen(s.c.opts.MaxBatchesInFlight)
+	}
+	if s.refusal.Store(refusal); refusal != nil {
+		s.throttle.hear(refusal)
 	}
 	if pause > 0 {
 		b.refused++
@@ -704,7 +721,8 @@ func (s *stream) finish(b *batch) {
 	case b.ctx.Err() != nil && b.lastRefuse != nil:
 		s.failLocked(b.items, b.lastRefuse)
 	case b.ctx.Err() != nil:
-		s.failLocked(b.items, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: context.Cause(b.ctx)})
+		late := &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: context.Cause(b.ctx)}
+		s.failLocked(b.items, withRefusal(late, s.refusal.Load()))
 	}
 	s.finishLocked(b)
 }
@@ -712,6 +730,7 @@ func (s *stream) finish(b *batch) {
 // finishLocked takes b out of flight. What is not answered goes back to the head of pending, in seq order.
 func (s *stream) finishLocked(b *batch) {
 	delete(s.batches, b)
+	s.throttle.batchFinished()
 	if b.held {
 		s.holding--
 	}
@@ -786,7 +805,7 @@ func (s *stream) abandon(p *publish, cause error) bool {
 		if it.p != p {
 			return false
 		}
-		s.failOneLocked(it, unsent(cause))
+		s.failOneLocked(it, withRefusal(unsent(cause), s.refusal.Load()))
 		return true
 	})
 	all := true
