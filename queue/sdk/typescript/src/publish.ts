@@ -3,6 +3,7 @@ import type { Encoded } from "./message.js";
 import { locate, partitionOf } from "./partitions.js";
 import { Retries } from "./retries.js";
 import { Semaphore } from "./semaphore.js";
+import { Throttle } from "./throttle.js";
 import type { Transport } from "./transport.js";
 import type { PublishRequest, PublishResponse, PublishResult } from "./wire.js";
 
@@ -66,6 +67,7 @@ interface Target {
 export class Publisher {
   readonly #transport: Transport;
   readonly #requests = new Semaphore(MAX_REQUESTS);
+  readonly #throttle = new Throttle();
 
   constructor(transport: Transport) {
     this.#transport = transport;
@@ -128,14 +130,18 @@ export class Publisher {
     let error: TierQError | undefined;
     for (let open = batch; open.length > 0; open = open.filter((item) => !item.result)) {
       if (error) await retries.after(error);
-      if (!(await this.#requests.acquire(retries.leftMs, retries.signal))) {
-        if (retries.signal?.aborted) throw cancelled(retries.signal, "none");
-        throw (
-          error ?? unavailable("the time has run out behind other publishes: check the hosts, or use batches", "none")
-        );
-      }
-      error = await this.#try(target, open, retries).finally(() => this.#requests.release());
+      error = await this.#throttle.run(target.queue, retries, async () => {
+        await this.#acquireRequest(retries, error);
+        return this.#try(target, open, retries).finally(() => this.#requests.release());
+      });
     }
+  }
+
+  async #acquireRequest(retries: Retries, last: TierQError | undefined): Promise<void> {
+    if (await this.#requests.acquire(retries.leftMs, retries.signal)) return;
+    if (retries.signal?.aborted) throw cancelled(retries.signal, "none");
+    if (last) throw retries.explain(last);
+    throw unavailable("the time has run out behind other publishes: check the hosts, or use batches", "none");
   }
 
   /** Sets the results that are final, and returns the reason why other items have no result. */

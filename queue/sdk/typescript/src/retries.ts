@@ -8,6 +8,12 @@ const TOKEN_TRIES_PER_HOST = 5;
 const MIN_TRY_MS = 250;
 const MAX_PAUSE_MS = 5000;
 
+/** Returns the pause after a number of failures in a row. It grows, and is at least what the host has asked for. */
+export function retryPauseMs(failures: number, error?: TierQError): number {
+  const askedMs = Math.min(error?.retryAfterMs ?? 0, MAX_PAUSE_MS) * (1 + Math.random() / 4);
+  return Math.max(backoffMs(failures), askedMs);
+}
+
 /** Decides whether and when one call is tried again. */
 export class Retries {
   readonly signal: AbortSignal | undefined;
@@ -16,6 +22,7 @@ export class Retries {
   #failures = 0;
   #tokenFailures = 0;
   #tlsFailures = 0;
+  #refusal: TierQError | undefined;
 
   constructor(transport: Transport, timeoutMs: number, signal?: AbortSignal) {
     this.signal = signal;
@@ -27,11 +34,22 @@ export class Retries {
     return Math.max(this.#deadline - now(), 1);
   }
 
+  /** How long the next try can wait. */
+  get spareMs(): number {
+    return Math.max(this.leftMs - MIN_TRY_MS, 0);
+  }
+
+  /** Returns the error. A timeout or a broken connection gets the last refusal added to its text. */
+  explain(error: TierQError): TierQError {
+    if (!this.#refusal || givesReason(error)) return error;
+    return amend(error, { text: `${error.text}; the last answer was: ${this.#refusal.code}: ${this.#refusal.text}` });
+  }
+
   /** Waits until the next try is due. Throws the error if there is to be no further try. */
   async after(error: TierQError): Promise<void> {
-    if (!this.#mayPass(error)) throw error;
-    const pauseMs = Math.max(backoffMs(++this.#failures), Math.min(error.retryAfterMs ?? 0, MAX_PAUSE_MS));
-    if (pauseMs + MIN_TRY_MS > this.leftMs) throw error;
+    if (givesReason(error)) this.#refusal = error;
+    const pauseMs = retryPauseMs(++this.#failures, error);
+    if (!this.#mayPass(error) || pauseMs > this.spareMs) throw this.explain(error);
     await pause(pauseMs, this.signal);
     if (this.signal?.aborted) throw cancelled(this.signal, error.effect);
   }
@@ -45,6 +63,11 @@ export class Retries {
     if (tokens.renewable && tokens.accepted) return true;
     return (tokens.renewable || isTransient(error)) && ++this.#tokenFailures < TOKEN_TRIES_PER_HOST * hosts.count;
   }
+}
+
+/** Reports whether the error says more than that the time has run out or the connection has failed. */
+function givesReason({ code, status }: TierQError): boolean {
+  return code === "UNAVAILABLE" ? status !== undefined : code !== "DEADLINE_EXCEEDED" && code !== "QUORUM_LOST";
 }
 
 export interface CallLimits {
@@ -68,7 +91,9 @@ export async function call<T>(transport: Transport, method: string, request: obj
         inDoubt ||= error.effect === "maybe";
         // After "ask-again", the caller must change the request, unless only the host was not ready.
         const hostBound = error.code === "NOT_REPLICA" || error.code === "STALE_LEADER_EPOCH";
-        if ((error.class === "ask-again" && !hostBound) || (error.effect !== "none" && !idempotent)) throw error;
+        if ((error.class === "ask-again" && !hostBound) || (error.effect !== "none" && !idempotent)) {
+          throw retries.explain(error);
+        }
         await retries.after(error);
       }
     }

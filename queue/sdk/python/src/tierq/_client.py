@@ -15,6 +15,7 @@ from ._errors import Error
 from ._message import Message, MessageOptions
 from ._publish import BatchError, Published, Publisher
 from ._settings import Path, open_tls, parse_addresses, setting
+from ._throttle import Throttle
 from ._token import Token
 from ._transport import Transport
 
@@ -64,6 +65,7 @@ class Client:
         tls = open_tls(addresses, *files, setting(server_name, "TIERQ_SERVER_NAME"))
         hosts = [Connections(address, tls) for address in addresses]
         self._transport = Transport(hosts, Token(token, token_file), setting(tenant, "TIERQ_TENANT"))
+        self._throttle = Throttle()
         self._executors: dict[int, ThreadPoolExecutor] = {}  # by process id, since a fork copies no threads
 
     def enqueue(self, queue: str, kind: str, payload: object = None, **options: Unpack[MessageOptions]) -> Published:
@@ -79,7 +81,7 @@ class Client:
 
         A single message raises Error. A batch is not atomic: it raises BatchError, which has each message's result.
         """
-        publisher = Publisher(self._transport, _check.name("queue", queue), self._timeout)
+        publisher = Publisher(self._transport, self._throttle, _check.name("queue", queue), self._timeout)
         results = publisher.publish(_as_list(messages))
         if isinstance(messages, _One):
             if isinstance(results[0], Error):

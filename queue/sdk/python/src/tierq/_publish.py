@@ -5,11 +5,13 @@ import os
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 
 from . import _wire
 from ._errors import Effect, Error, refusal
 from ._message import Message
 from ._partition import partition_of
+from ._throttle import Throttle
 from ._transport import Transport, Tries
 
 _REQUEST_BYTES = 900_000  # A partition takes 1 MiB, and the random dedup ids come on top.
@@ -83,8 +85,9 @@ class _Item:
 class Publisher:
     """Sends one request at a time, so that a batch keeps its order."""
 
-    def __init__(self, transport: Transport, queue: str, timeout: float) -> None:
+    def __init__(self, transport: Transport, throttle: Throttle, queue: str, timeout: float) -> None:
         self._transport = transport
+        self._throttle = throttle
         self._queue = queue
         self._timeout = timeout
         self._atomic = False
@@ -140,11 +143,24 @@ class Publisher:
     def _repeat(self, items: list[_Item]) -> None:
         tries = Tries(self._transport, self._timeout)
         while True:
-            upload_time = sum(item.size for item in items) / 500_000
-            self._send(items, min(min(_TRY_TIMEOUT, self._timeout / 2) + upload_time, tries.left()))
-            items = [item for item in items if not item.published and item.error.retryable]
-            if not items or not tries.pause(items[0].error):
+            try:
+                error = self._throttle.run(self._queue, tries, partial(self._try, items, tries))
+            except Error as refused:
+                for item in items:
+                    item.fail(refused)
                 return
+            items = [item for item in items if not item.published and item.error.retryable]
+            if not (items and error and tries.pause(error)):
+                return
+
+    def _try(self, items: list[_Item], tries: Tries) -> Error | None:
+        """Return the first error that is worth a repeat, or None."""
+        upload_time = sum(item.size for item in items) / 500_000
+        self._send(items, min(min(_TRY_TIMEOUT, self._timeout / 2) + upload_time, tries.left()))
+        error = next((item.error for item in items if not item.published and item.error.retryable), None)
+        if error:
+            tries.explain(error)
+        return error
 
     def _send(self, items: list[_Item], timeout: float) -> None:
         request = _wire.PublishRequest(queue=self._queue, messages=[item.fields for item in items], atomic=self._atomic)

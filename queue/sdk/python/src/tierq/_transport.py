@@ -17,6 +17,8 @@ from ._token import Token
 _SILENCE_PENALTY = 5
 # The host's deadline comes before ours. A host that waits for a frozen peer then does not look frozen itself.
 _HOST_SHARE = 0.8
+# A last try with less time would replace a clear error by a timeout with an unknown outcome.
+_LEAST_TRY = 0.25
 
 
 class Transport:
@@ -83,6 +85,7 @@ class Transport:
             try:
                 return self.send(rpc, request, min(try_timeout, tries.left()))
             except Error as error:
+                tries.explain(error)
                 if unknown := unknown or error.effect == "maybe":
                     error.effect = "maybe"
                 safe = idempotent or error.effect == "none"
@@ -118,8 +121,9 @@ def _decode(host: Connections, status: int, content: bytes) -> dict[str, Any]:
 
 
 def backoff(failures: int, error: Error) -> float:
-    """Return the pause in seconds before the next try."""
-    return max(min(error.retry_after, 5), min(0.02 * 2.0 ** min(failures, 6), 1) * random.uniform(0.5, 1))
+    """Return the pause in seconds before the next try. It grows, and is at least what the host has asked for."""
+    asked = min(error.retry_after, 5) * random.uniform(1, 1.25)
+    return max(asked, min(0.02 * 2.0 ** min(failures, 6), 1) * random.uniform(0.5, 1))
 
 
 class Tries:
@@ -130,17 +134,29 @@ class Tries:
         self._hosts = len(transport.hosts)
         self._failures = 0
         self._lasting = 0
+        self._refusal = ""
 
     def left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
+
+    def spare(self) -> float:
+        """Return how long the next try can wait."""
+        return max(self.left() - _LEAST_TRY, 0)
+
+    def explain(self, error: Error) -> None:
+        """Take the error of each try. A timeout or a broken connection gets the last refusal added to its text."""
+        if error.status and error.code not in ("DEADLINE_EXCEEDED", "QUORUM_LOST"):
+            self._refusal = f"{error.code}: {error.text}"
+        elif self._refusal:
+            error.text += f"; the last answer was: {self._refusal}"
+            error.args = error.code, error.text
 
     def pause(self, error: Error, *, lasting: bool = False) -> bool:
         """Wait for the next try, or return False. A lasting error is worth only one try at each host."""
         self._failures += 1
         self._lasting = self._lasting + 1 if lasting or error.code == "TLS_FAILED" else 0
         pause = backoff(self._failures, error)
-        # A last try without enough time would replace a clear error by a timeout with an unknown outcome.
-        if self._lasting >= self._hosts or pause + 0.25 >= self.left():
+        if self._lasting >= self._hosts or pause >= self.spare():
             return False
         time.sleep(pause)
         return True

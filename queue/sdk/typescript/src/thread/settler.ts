@@ -1,6 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 import { TierQError } from "../errors.js";
-import { backoffMs, now, pause } from "../time.js";
+import { retryPauseMs } from "../retries.js";
+import { now, pause } from "../time.js";
 import { MAX_RECEIPTS, type Settle } from "../wire.js";
 import { type Group, shouldRepeat } from "./group.js";
 
@@ -19,6 +20,7 @@ export interface Pending {
 interface Entry extends Pending {
   since: number;
   tries: number;
+  refusal?: TierQError;
 }
 
 /** Sends settles until they are answered. Equal settles that arrive during a call share the next call. */
@@ -62,7 +64,7 @@ export class Settler {
   async #flush(name: string, queue: Entry[]): Promise<void> {
     this.#queues.set(name, queue);
     for (let first = queue[0]; first; first = queue[0]) {
-      await (first.tries > 0 ? pause(backoffMs(first.tries)) : setImmediate());
+      await (first.tries > 0 ? pause(retryPauseMs(first.tries, first.refusal)) : setImmediate());
       await this.#try(first.settle, queue.splice(0, MAX_RECEIPTS));
     }
     this.#queues.delete(name);
@@ -83,6 +85,7 @@ export class Settler {
     const fields = { job: entry.lease.job, call: entry.settle.method, error: error.message };
     if ((hasNewReceipt || shouldRepeat(error)) && now() - entry.since < GIVE_UP_MS) {
       if (entry.tries > 2) this.#group.warn("cannot settle jobs, and keeps trying", fields);
+      entry.refusal = error;
       this.#enqueue(entry);
     } else {
       this.#group.warn("a settle has failed, so its job may run again", fields);
