@@ -16,7 +16,7 @@ const (
 	// searchedBytes bounds the blocks whose wrong checksum Pebble gets to see. Pebble answers with a search for the
 	// flipped bit that cannot be cancelled: up to 327,680 checksums of the whole block.
 	searchedBytes = 2 << 10
-	// retryPause follows an I/O error, and a compaction's read of a damaged block: Pebble repeats a compaction at once.
+	// retryPause follows an I/O error, a long scan's read of a damaged block, and a first failure of background work.
 	retryPause = 100 * time.Millisecond
 )
 

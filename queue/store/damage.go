@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// damageLogEvery bounds the reports of known damage: Pebble repeats a failed compaction without a pause.
+// damageLogEvery bounds the reports of known damage: Pebble meets it again with each retry.
 const damageLogEvery = 10 * time.Second
 
 // damageList holds the tables in which a read, a compaction or a scrub has met damage since Open.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -122,6 +121,7 @@ func setBlockSizes(o *pebble.Options) {
 func (s *Store) pebbleOptions() *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)
+	backoff := newCompactionBackoff()
 	o := &pebble.Options{
 		FS:                          tableFS{roomFS{checkedFS{patientFS{s.opts.FS, s}, s}, s}},
 		Logger:                      pebbleLogger{s},
@@ -138,8 +138,9 @@ func (s *Store) pebbleOptions() *pebble.Options {
 		L0StopWritesThreshold:     64,
 		LBaseMaxBytes:             64 << 20,
 		MaxOpenFiles:              s.opts.MaxOpenFiles,
-		EventListener:             s.events(),
+		EventListener:             s.events(backoff),
 	}
+	o.Experimental.CompactionScheduler = backoff
 	// An excision that fails must fail by itself, and not as part of a flush.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	o.Experimental.SpanPolicyFunc = s.busy.nextCut
@@ -156,7 +157,7 @@ func (s *Store) pebbleOptions() *pebble.Options {
 // events: the default listener would end the process on a damaged block, which is one shard's trouble. Pebble tells
 // the end of a flush with an error also when there was nothing to write; it repeats only real ones as background
 // errors. Both calls come one after the other under Pebble's own lock.
-func (s *Store) events() *pebble.EventListener {
+func (s *Store) events(backoff *compactionBackoff) *pebble.EventListener {
 	var mu sync.Mutex
 	var flushErr error
 	return &pebble.EventListener{
@@ -165,6 +166,12 @@ func (s *Store) events() *pebble.EventListener {
 		},
 		WriteStallEnd:   s.health.stall.end,
 		CompactionBegin: func(pebble.CompactionInfo) { s.room.begun.Store(true) },
+		CompactionEnd: func(i pebble.CompactionInfo) {
+			// After a lack of room, roomFS pauses only the compactions that write, so the others still free space.
+			if i.Err != nil && !errors.Is(i.Err, pebble.ErrCancelledCompaction) && !errors.Is(i.Err, errNoRoom) {
+				backoff.failed()
+			}
+		},
 		FlushBegin: func(pebble.FlushInfo) {
 			s.health.flush.begin(s.opts.Logger, flushLogAfter, "a flush is slow")
 		},
@@ -184,6 +191,7 @@ func (s *Store) events() *pebble.EventListener {
 			mu.Unlock()
 			if failed {
 				s.fatal(fmt.Errorf("flush: %w", err))
+				s.pause(retryPause) // OnFatal has let the process live, and Pebble would flush again at once.
 				return
 			}
 			if errors.Is(err, errNoRoom) {
@@ -192,11 +200,11 @@ func (s *Store) events() *pebble.EventListener {
 				}
 				return
 			}
-			if IsDamaged(err) { // the next compaction would write the same tables in vain
-				s.room.failedAt.Store(time.Now().UnixNano())
-			}
 			if !IsDamaged(err) || s.damage.mayLog() {
 				s.backgroundError(err)
+			}
+			if inStatsScan() {
+				s.pause(statsPause)
 			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {

@@ -12,7 +12,7 @@ import (
 const (
 	// compactionWrites is Pebble's category for the tables that a compaction writes.
 	compactionWrites vfs.DiskWriteCategory = "pebble-compaction"
-	// noRoomPause follows a compaction that has found no room, or met damage: Pebble would try again at once.
+	// noRoomPause follows a compaction that has found no room: Pebble would try again at once.
 	noRoomPause = 5 * time.Second
 )
 
@@ -47,10 +47,7 @@ func (fs roomFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, 
 		return fs.FS.Create(name, category)
 	}
 	if s.room.begun.Swap(false) {
-		select {
-		case <-s.closing.Done():
-		case <-time.After(min(time.Until(time.Unix(0, s.room.failedAt.Load()).Add(noRoomPause)), noRoomPause)):
-		}
+		s.pause(min(time.Until(time.Unix(0, s.room.failedAt.Load()).Add(noRoomPause)), noRoomPause))
 		// A disk that is fuller already still gives half of its room, or no compaction could ever free it.
 		s.room.floor.Store(min(s.opts.KeepFreeBytes, fs.freeBytes()/2))
 	}

@@ -109,6 +109,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	s.db, s.tableOptions = db, popts.MakeReaderOptions()
 	s.flush.init(s)
 	if err := s.prepare(); err != nil {
+		s.stop()
 		return nil, errors.Join(fmt.Errorf("open store %s: %w", dir, err), db.Close())
 	}
 	s.sweeping.Go(func() { newSweeper(s).run(s.closing) })
