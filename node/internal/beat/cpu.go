@@ -6,29 +6,28 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/tierq/tierq/node/internal/cpulimit"
 )
 
 // Times are counters of CPU time, in seconds.
 type Times struct {
-	// Process is what this process has used, and Allowed what it could have used.
-	Process, Allowed float64
+	// Process is what this process has used within Elapsed. Cores is what it may use each second now.
+	Process, Elapsed, Cores float64
 	// MachineIdle is the unused part of Machine. Both are 0 if the system does not tell.
 	MachineIdle, Machine float64
 }
 
 // busySince returns the larger of two shares: of the process's allowance, and of the machine that it may share.
 func (t Times) busySince(was Times) (busy float64) {
-	if t.Allowed > was.Allowed {
-		busy = (t.Process - was.Process) / (t.Allowed - was.Allowed)
+	if allowed := (t.Elapsed - was.Elapsed) * t.Cores; allowed > 0 {
+		busy = (t.Process - was.Process) / allowed
 	}
 	if was.Machine > 0 && t.Machine > was.Machine {
 		busy = max(busy, 1-(t.MachineIdle-was.MachineIdle)/(t.Machine-was.Machine))
 	}
 	return busy
 }
-
-// cores follows the process's affinity and a container's limit. It is read before a host raises GOMAXPROCS.
-var cores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
 var started = time.Now()
 
@@ -37,7 +36,7 @@ func SystemTimes() (t Times) {
 	var use syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &use) == nil {
 		t.Process = time.Duration(use.Utime.Nano() + use.Stime.Nano()).Seconds()
-		t.Allowed = time.Since(started).Seconds() * float64(cores)
+		t.Elapsed, t.Cores = time.Since(started).Seconds(), min(cpulimit.Cores(), float64(runtime.GOMAXPROCS(0)))
 	}
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {

@@ -130,8 +130,8 @@ func TestLapsedPublishIsNotProposed(t *testing.T) {
 
 // beating returns the beat of a host that is short of CPU, for the next 150 ms.
 func beating() *beat.Beat {
-	var used beat.Times
-	b := beat.New(func() beat.Times { used.Process++; used.Allowed++; return used })
+	used := beat.Times{Cores: 1}
+	b := beat.New(func() beat.Times { used.Process++; used.Elapsed++; return used })
 	for b.Period() < 20*time.Millisecond {
 		for producer := range uint64(1000) {
 			b.Saw(producer)

@@ -1,0 +1,5 @@
+package cpulimit
+
+import "runtime"
+
+func affinity() int { return runtime.NumCPU() }
