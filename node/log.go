@@ -8,18 +8,20 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/tierq/tierq/internal/logbuffer"
+	"github.com/tierq/tierq/internal/systemd"
 	"github.com/tierq/tierq/node/internal/trail"
 )
 
 // NewLogger logs as JSON lines to stderr from a level on. A stderr that is slow or blocked delays a caller by 100 ms at
 // most: lines then wait in a bounded buffer, and are dropped and counted beyond it
 // (docs/reference/monitoring.md#the-log). Call Sync before the process ends; it waits for those lines for 2 s at most.
+// If stderr is systemd's journal, each line gets the priority of its level.
 func NewLogger(level string) (*zap.Logger, error) {
 	l, err := zapcore.ParseLevel(level)
 	if err != nil {
 		return nil, err
 	}
-	return logbuffer.NewLogger(os.Stderr, l, trail.Event), nil
+	return logbuffer.NewLogger(systemd.Priorities(os.Stderr, os.Stderr), l, trail.Event), nil
 }
 
 var (

@@ -7,20 +7,53 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/internal/systemd"
+	"github.com/tierq/tierq/node/internal/cpulimit"
 )
 
 // procs makes GOMAXPROCS at least 4: a blocking fsync holds a scheduler slot, so on two cores two slots would stand
 // idle while the disk works. It goes no higher, since Go's default follows a container's CPU limit. A number in the
 // environment holds as it is.
 func procs() {
-	if given, _ := strconv.Atoi(os.Getenv("GOMAXPROCS")); given <= 0 && runtime.GOMAXPROCS(0) < 4 {
+	if !procsAreGiven() && runtime.GOMAXPROCS(0) < 4 {
 		runtime.GOMAXPROCS(4)
 	}
+}
+
+func procsAreGiven() bool {
+	given, _ := strconv.Atoi(os.Getenv("GOMAXPROCS"))
+	return given > 0
+}
+
+// resizeLook is how often a host looks whether its container has been resized.
+const resizeLook = 10 * time.Second
+
+// followCores chooses GOMAXPROCS anew whenever cores changes, until stop is called. The runtime does that by itself only
+// until procs has set a number.
+func followCores(cores func() float64, every time.Duration) (stop func()) {
+	if procsAreGiven() {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var following sync.WaitGroup
+	last := cores()
+	following.Go(func() {
+		for sleep(ctx, every); ctx.Err() == nil; sleep(ctx, every) {
+			if now := cores(); now != last {
+				last = now
+				runtime.SetDefaultGOMAXPROCS()
+				procs()
+			}
+		}
+	})
+	return func() { cancel(); following.Wait() }
 }
 
 // collect lets a host for many shards keep less garbage beside what its replicas hold, unless GOGC says otherwise.
@@ -40,7 +73,14 @@ func Run(ctx context.Context, cfg Config, log *zap.Logger) error {
 
 // RunUntil is Run, but the waits of Config.Stop are cut short when patience ends.
 func RunUntil(ctx, patience context.Context, cfg Config, log *zap.Logger) error {
+	return runUnder(ctx, patience, cfg, log, "")
+}
+
+// runUnder is RunUntil, and tells a service manager how the host is doing.
+func runUnder(ctx, patience context.Context, cfg Config, log *zap.Logger, manager systemd.Manager) error {
+	_ = manager.Status("Opening the data directory") // reportStart logs a manager that does not hear.
 	procs()
+	defer followCores(cpulimit.Cores, resizeLook)()
 	collect(cfg.Profile)
 	var opened atomic.Pointer[Node]
 	cools := func() bool { return opened.Load() != nil && opened.Load().raft.Cold().On() }
@@ -58,11 +98,14 @@ func RunUntil(ctx, patience context.Context, cfg Config, log *zap.Logger) error 
 		fields = append(fields, zap.String("admin", a.String()))
 	}
 	n.log.Info("host serves", fields...)
+	reportStart(ctx, n.raft.Refused(), manager, n.probes.Check(n.arrived), n.log)
 	select {
 	case <-n.raft.Refused():
+		_ = manager.Status("Refused: " + firstReason(n.raft.Refusal()))
 		return errors.Join(n.raft.Refusal(), n.Close())
 	case <-ctx.Done():
 	}
 	n.log.Info("host stops: homes are handed over first", event.Is("host-stops"))
+	_ = manager.Stopping("Stopping", cfg.Stop.longest()) // The stop goes on without the manager.
 	return n.Shutdown(patience)
 }

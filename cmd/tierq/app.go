@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/internal/connection"
+	"github.com/tierq/tierq/internal/systemd"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -68,6 +69,7 @@ func (a *app) rootCommand() *cobra.Command {
 			a.began = true
 			if c.Parent() == c.Root() && slices.Contains(hostCommands, c.Name()) {
 				a.hostOutput = a.bufferOutput()
+				c.SetContext(untilHangup(c.Context()))
 			}
 			return a.checkFlags(c, a.line)
 		},
@@ -144,6 +146,9 @@ func (a *app) exit(c *cobra.Command, err error) int {
 		return exitOK
 	}
 	line, exit := a.explain(c, err)
+	if systemd.IsJournal(a.screen) {
+		fmt.Fprint(a.err, systemd.ErrorPrefix)
+	}
 	a.complain(line)
 	return exit
 }

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -61,24 +58,7 @@ func runHost(ctx context.Context, cfg node.Config) error {
 	defer func() { _ = log.Sync() }()
 	patience, release := untilSecondSignal()
 	defer release()
-	return hostError(node.RunUntil(ctx, patience, cfg, log))
-}
-
-// untilSecondSignal returns a context that ends with the second SIGINT or SIGTERM.
-func untilSecondSignal() (ctx context.Context, release func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	go func() {
-		defer cancel()
-		for range cap(signals) {
-			select {
-			case <-signals:
-			case <-ctx.Done():
-			}
-		}
-	}()
-	return ctx, func() { signal.Stop(signals); cancel() }
+	return hostError(node.RunService(ctx, patience, cfg, log))
 }
 
 func commandOf(r node.Role) string {

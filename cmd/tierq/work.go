@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/cmd/tierq/internal/work"
+	"github.com/tierq/tierq/internal/systemd"
 	"github.com/tierq/tierq/queue/client/metrics"
 )
 
@@ -138,10 +139,11 @@ func (a *app) workTarget(f workFlags) (work.Target, error) {
 }
 
 func (a *app) workLog() *slog.Logger {
+	out := systemd.Priorities(a.err, a.screen)
 	if a.json {
-		return slog.New(slog.NewJSONHandler(a.err, nil))
+		return slog.New(slog.NewJSONHandler(out, nil))
 	}
-	return slog.New(slog.NewTextHandler(a.err, nil))
+	return slog.New(slog.NewTextHandler(out, nil))
 }
 
 // workerName names the consumer. Containers can share a host name and a pid, so the name ends in a random part.
