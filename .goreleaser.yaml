@@ -59,6 +59,7 @@ nfpms:
       - {src: docs/deploy/debian/tierq.service, dst: /lib/systemd/system/tierq.service}
       - {src: docs/deploy/debian/tierq-backup.service, dst: /lib/systemd/system/tierq-backup.service}
       - {src: docs/deploy/debian/tierq-backup.timer, dst: /lib/systemd/system/tierq-backup.timer}
+      - {src: docs/deploy/debian/tierq-backup-retry.timer, dst: /lib/systemd/system/tierq-backup-retry.timer}
       - {src: docs/deploy/debian/default-backup, dst: /etc/default/tierq-backup, type: config}
       - {src: docs/deploy/debian/host.yaml, dst: /etc/tierq/host.yaml, type: config}
       - {src: docs/deploy/debian/default, dst: /etc/default/tierq, type: config}

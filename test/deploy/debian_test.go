@@ -3,8 +3,10 @@
 package deploy
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -57,7 +59,7 @@ type unit map[string][]string
 
 func readUnit(t *testing.T, root, path string) unit {
 	u := unit{}
-	for line := range strings.Lines(readFile(t, root, path)) {
+	for line := range strings.Lines(strings.ReplaceAll(readFile(t, root, path), "\\\n", " ")) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
 			u[key] = append(u[key], value)
 		}
@@ -123,6 +125,7 @@ const (
 	unitPath       = "/lib/systemd/system/tierq.service"
 	backupUnitPath = "/lib/systemd/system/tierq-backup.service"
 	timerPath      = "/lib/systemd/system/tierq-backup.timer"
+	retryTimerPath = "/lib/systemd/system/tierq-backup-retry.timer"
 	backupDir      = "/var/backups/tierq"
 )
 
@@ -149,12 +152,18 @@ func TestDebianPackage(t *testing.T) {
 	require.Contains(t, install(machine), "one host at a time")
 	require.Equal(t, edited, readFile(t, config), "an upgrade keeps the operator's file")
 
-	machine.run("dpkg", "--purge", "tierq")
-	require.NoFileExists(t, config)
+	machine.run("sh", "-c", "cd /etc/tierq; touch operator.token backup.token host.key rclone.conf")
+	require.Contains(t, machine.run("dpkg", "--purge", "tierq"), "away:\n/etc/tierq/host.key\n/etc/tierq/rclone.conf\n")
+	require.Equal(t, "host.key\nrclone.conf\n", machine.run("ls", "/etc/tierq"), "the key stays with the data")
 	install(machine)
-	service.start(machine)
+	server = service.start(machine)
 	machine.awaitSuccess("tierq", "leader", "get", "orders")
 	require.Equal(t, "kept\n", machine.run("tierq", "receive", "orders", "--ack", "--wait", "20s"))
+
+	require.Zero(t, server.stop(syscall.SIGTERM))
+	machine.run("rm", "-r", "/var/lib/tierq")
+	machine.run("dpkg", "--purge", "tierq")
+	require.Equal(t, "rclone.conf\n", machine.run("ls", "/etc/tierq"))
 }
 
 // TestUnitRestarts checks which ends of a host make systemd start it again.
@@ -163,6 +172,8 @@ func TestUnitRestarts(t *testing.T) {
 	machine := newDebian(t)
 	install(machine)
 	service := readUnit(t, machine.root, unitPath)
+	require.Equal(t, []string{"notify"}, service["Type"])
+	require.Equal(t, []string{"infinity"}, service["TimeoutStartSec"], "a host that waits for others is not killed")
 
 	server := service.start(machine)
 	machine.send("hello")
@@ -201,7 +212,8 @@ func TestBackupTimer(t *testing.T) {
 	machine := newDebian(t)
 	install(machine)
 	require.Equal(t, "tierq 700\n", machine.run("stat", "-c", "%U %a", backupDir))
-	require.Empty(t, machine.run("sh", "-c", "systemd-analyze verify --man=no "+backupUnitPath+" "+timerPath+" 2>&1"))
+	require.Empty(t, machine.run("sh", "-c", "systemd-analyze verify --man=no "+backupUnitPath+" "+timerPath+" "+
+		retryTimerPath+" 2>&1"))
 	require.Empty(t, machine.run("find", "/etc/systemd", "-name", "tierq*"), "the package enables nothing")
 	service, job := readUnit(t, machine.root, unitPath), readUnit(t, machine.root, backupUnitPath)
 	for key, values := range service {
@@ -227,6 +239,14 @@ func TestBackupTimer(t *testing.T) {
 	c, argv := job.command(machine, job["ExecStart"][0]+" --timeout 1s")
 	_, err := c.try("", argv...)
 	require.ErrorContains(t, err, "127.0.0.1:1", "client.env gives the address, but not the token")
+
+	// The unit's last step starts the timer of the retry after that run, and stops it after any other.
+	exit, _ := errors.AsType[*exec.ExitError](err)
+	script := strings.ReplaceAll(strings.Split(job["ExecStopPost"][0], "'")[1], "$$", "$")
+	for status, verb := range map[int]string{exit.ExitCode(): "restart", 0: "stop", 1: "stop", 4: "stop"} {
+		require.Equal(t, "--no-block "+verb+" "+filepath.Base(retryTimerPath)+"\n",
+			machine.run("sh", "-c", fmt.Sprintf(`systemctl() { echo "$@"; }; EXIT_STATUS=%d; %s`, status, script)))
+	}
 
 	require.Zero(t, server.stop(syscall.SIGTERM))
 	require.Contains(t, machine.run("dpkg", "--purge", "tierq"), "backups in "+backupDir+" are kept")

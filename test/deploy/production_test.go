@@ -96,8 +96,7 @@ func TestProductionPage(t *testing.T) {
 	for n := range renewUnderLoad(t, s, founders, renewals) {
 		awaitHandled(fmt.Sprintf("handled load-%d\n", n))
 	}
-	// The connections between the hosts are older than their certificates.
-	s.machines["q3.example"].run("systemctl", "restart", "tierq")
+	changeTheWitness(t, s) // Its restart also matters because the connections are older than their certificates.
 	p.follow(s, "add")
 	s.admin.awaitSuccess(shell("tierq host list | grep -E '^4 +full +[a-z]+ +yes +[1-9]'")...) // It has replicas.
 	awaitCleanDoctor(s)
@@ -119,6 +118,29 @@ func TestProductionPage(t *testing.T) {
 		"the lost fleet's backup stays")
 	awaitCleanDoctor(s)
 	require.Empty(t, p.blocks, "the test must follow the whole page")
+}
+
+// changeTheWitness deploys a new package and a new file. Neither counts before a restart, and a failed start fails.
+func changeTheWitness(t *testing.T, s *site) {
+	const due, ready = "restart these hosts, one at a time: q3.example\n", "The fleet is ready."
+	witness := s.machines["q3.example"]
+	s.typed(`dpkg-deb -R tierq.deb next; echo >>next/usr/bin/tierq; sed -i '/^Version/s/$/.1/' next/DEBIAN/control
+		dpkg-deb -Znone -b next next.deb; rm -r next; echo 'log: info' >>tierq-fleet/hosts/q3.example/host.yaml`)
+	require.Contains(t, s.typed("tierq-fleet/deploy --package next.deb q3.example; rm next.deb"),
+		"A running host keeps its version", "the package's message")
+	said := s.typed("tierq-fleet/deploy")
+	for _, text := range []string{"still runs the old version", "still runs the old host.yaml", due} {
+		require.Contains(t, said, text)
+	}
+	require.NotContains(t, said, ready)
+
+	s.powerOff(witness)
+	witness.run("rm", "/var/lib/tierq/LOCK")
+	witness.run("mkdir", "/var/lib/tierq/LOCK")
+	require.Contains(t, s.refused("tierq-fleet/deploy q3.example"), "the host does not start")
+	witness.run("rmdir", "/var/lib/tierq/LOCK")
+	witness.run("systemctl", "start", "tierq")
+	require.Contains(t, s.typed("tierq-fleet/deploy"), ready)
 }
 
 func buildProgram(t *testing.T, source, to string) {

@@ -8,7 +8,7 @@
 #   HOST             a folder in hosts/; the default is all of them
 #
 # The SSH user must be root, or may use sudo without a password. Set the user in ~/.ssh/config, or set TIERQ_SSH to a
-# command such as "ssh -l admin". A running host is never restarted.
+# command such as "ssh -l admin". A running host is never restarted, so the script names the hosts that need it.
 set -eu
 
 fail() {
@@ -39,7 +39,7 @@ done
 
 staged=$(mktemp -d)
 trap 'rm -rf "$staged"' EXIT
-failed='' joined=''
+failed='' joined='' outdated=''
 for host; do
 	host=$(basename -- "$host")
 	echo "== $host"
@@ -52,23 +52,43 @@ for host; do
 		mkdir -m 700 "$dir/host"
 		tar -C "$dir/host" -xof -
 		[ "$(id -u)" = 0 ] || sudo="sudo -n"
-		${sudo:-} sh "$dir/host/install" '"$options"\'; then
+		${sudo:-} sh "$dir/host/install" '"$options"\' >"$staged/.said"; then
+		! grep -q '^It still runs' "$staged/.said" || outdated="$outdated $host"
 		[ ! -f "$hosts/$host/join.token" ] || joined=yes
 		rm -f "$hosts/$host/join.token" # It is valid only once.
 	else
 		failed="$failed $host"
 	fi
+	cat "$staged/.said"
 done
 [ -z "$failed" ] || {
 	echo "deploy: these hosts have failed, so fix the cause above and deploy them again:$failed" >&2
 	exit 1
 }
 
+[ -z "$options" ] || exit 0
+if [ -n "$outdated" ]; then
+	echo "The change is not in effect until you restart these hosts, one at a time:$outdated"
+	exit 0
+fi
+
+# started says whether each host's service has finished its start, and otherwise prints what the host waits for.
+started() {
+	for host; do
+		host=$(basename -- "$host")
+		state=$(${TIERQ_SSH:-ssh} "$host" 'systemctl is-active tierq ||
+			{ systemctl show --value --property StatusText tierq; false; }' </dev/null) ||
+			{ echo "$host is $(echo "$state" | paste -s -d ' ' -)" && return 1; }
+	done
+}
 # A new fleet forms only when all of its hosts run, so there is nothing to wait for after one of them.
-if [ -n "$options" ] || { [ "$named" != 0 ] && [ -z "$joined" ]; } || ! command -v tierq >/dev/null; then
+if [ "$named" != 0 ] && [ -z "$joined" ]; then
+	started "$@" || echo "Once all hosts run, check the fleet with: tierq doctor"
 	exit 0
 fi
 ready() {
+	started "$@" || return 1
+	command -v tierq >/dev/null || return 0
 	tierq queue list >/dev/null && status=$(tierq status) || return 1
 	for host; do
 		id=$(sed -n 's/^host: *//p' "$hosts/$(basename -- "$host")/host.yaml")

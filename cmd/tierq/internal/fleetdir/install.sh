@@ -23,6 +23,26 @@ put() {
 	mv "/etc/tierq/$1.new" "/etc/tierq/$1"
 }
 
+# service PROPERTY prints what systemd knows of the service.
+service() { systemctl show --value --property "$1" tierq; }
+
+# start returns when the host is ready, or has its data and ports and waits for other hosts. The first hosts of a fleet
+# cannot get ready before the later ones are installed.
+start() {
+	systemctl start tierq &
+	job=$!
+	while kill -0 "$job" 2>/dev/null; do
+		case "$(service SubState) $(service StatusText)" in
+		"start Not ready"*)
+			kill "$job" 2>/dev/null || true # Only the wait ends, and not the start.
+			return 0
+			;;
+		esac
+		sleep 0.2
+	done
+	wait "$job"
+}
+
 [ $# = 0 ] || [ "$*" = --certificates ] || fail "usage: install [--certificates]"
 [ "$(id -u)" = 0 ] || fail "run this script as root"
 data=$(find /var/lib/tierq/ -mindepth 1 -maxdepth 1 ! -name lost+found 2>/dev/null || true)
@@ -32,8 +52,11 @@ if [ -n "$data$*" ] && ! cmp -s host.key /etc/tierq/host.key; then
 fi
 
 if [ -f tierq.deb ]; then
-	log=$(DEBIAN_FRONTEND=noninteractive apt-get install -y -o Dpkg::Options::=--force-confold ./tierq.deb 2>&1) ||
-		fail "apt-get cannot install the package: $log"
+	[ ! -f /usr/bin/tierq ] || upgrade=yes
+	log=$(LC_ALL=C DEBIAN_FRONTEND=noninteractive apt-get install -y -o Dpkg::Use-Pty=0 \
+		-o Dpkg::Options::=--force-confold ./tierq.deb 2>&1) || fail "apt-get cannot install the package: $log"
+	# After a first install, the package only advises the steps that this script takes.
+	[ -z "${upgrade:-}" ] || echo "$log" | sed -n '/^Processing triggers/d; /^N: /d; /^Setting up tierq /,$p'
 fi
 [ -f /etc/default/tierq ] || fail "the package of TierQ is not installed: use deploy --package FILE"
 
@@ -52,7 +75,9 @@ if [ $# -gt 0 ]; then
 	exit 0
 fi
 
-cmp -s host.yaml /etc/tierq/host.yaml || changed=yes
+# The note names the run of the service that has read an older host.yaml, so a later install still knows.
+outdated=/run/tierq.outdated
+cmp -s host.yaml /etc/tierq/host.yaml || service InvocationID >$outdated
 for file in *; do
 	case $file in
 	install | tierq.deb | join.token) ;;
@@ -64,9 +89,13 @@ if echo "$report" | grep -q '^role  *witness'; then
 	echo TIERQ_COMMAND=witness >>/etc/default/tierq
 fi
 
-if systemctl is-active --quiet tierq; then
-	[ -z "${changed:-}" ] || echo "host.yaml has changed. On one host at a time, run: systemctl restart tierq"
+pid=$(service MainPID)
+if [ "$pid" != 0 ]; then
 	echo "The host is running already."
+	# The script `deploy` looks for the first words of these two lines.
+	restart="On one host at a time, run: systemctl restart tierq"
+	cmp -s "/proc/$pid/exe" /usr/bin/tierq || echo "It still runs the old version. $restart"
+	[ "$(cat $outdated 2>/dev/null)" != "$(service InvocationID)" ] || echo "It still runs the old host.yaml. $restart"
 	exit 0
 fi
 if [ -f join.token ]; then
@@ -76,5 +105,6 @@ if [ -f join.token ]; then
 	cd /etc/tierq # The user tierq cannot read this folder.
 	runuser -u tierq -- tierq host join --config /etc/tierq/host.yaml --token-file /etc/tierq/join.token >/dev/null
 fi
-systemctl enable --quiet --now tierq
+systemctl enable --quiet tierq
+start || fail "the host does not start: $(journalctl --unit tierq --lines 10 --output cat --no-pager 2>&1)"
 echo "The host is started."
