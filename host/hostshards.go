@@ -85,6 +85,9 @@ func (h *RaftHost) Leader(shard uint64) (replica queue.ReplicaID, hostID, term u
 	return h.roster.Leader(shard)
 }
 
+// LastTerm returns the greatest term of a shard that this host has heard of, also while the shard has no leader.
+func (h *RaftHost) LastTerm(shard uint64) uint64 { return h.roster.LastTerm(shard) }
+
 // AwaitLeader returns nil once this host's replica of a shard knows a leader.
 func (h *RaftHost) AwaitLeader(ctx context.Context, shard uint64) error {
 	if err := h.cold.Wake(ctx, shard); err != nil {

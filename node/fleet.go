@@ -96,6 +96,8 @@ func (n *Node) Fleet() api.Fleet {
 	f := api.Fleet{ID: v.Fleet().String(), Self: n.id, Version: n.cfg.Version, Uptime: n.member.Uptime(), CatalogVersion: v.Version()}
 	if _, host, term, ok := n.raft.Leader(catalog.ShardID); ok {
 		f.CatalogLeader, f.CatalogTerm = host, term
+	} else {
+		f.CatalogTerm = n.raft.LastTerm(catalog.ShardID)
 	}
 	for _, h := range v.Hosts() {
 		f.Hosts = append(f.Hosts, n.member.HostInfo(h))

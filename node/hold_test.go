@@ -11,11 +11,10 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
-	"github.com/tierq/tierq/queue/code"
 )
 
 // TestPublishIsHeldForALeader: a publish that finds the leader's host gone is held, by the host that takes it, until there is another leader; where
-// none can be, it is answered NO_LEADER before its time is over.
+// none can be, it is refused at once.
 func TestPublishIsHeldForALeader(t *testing.T) { fleettest.Run(t, testPublishIsHeldForALeader) }
 
 func testPublishIsHeldForALeader(t *testing.T) {
@@ -36,20 +35,12 @@ func testPublishIsHeldForALeader(t *testing.T) {
 	f.stop(2) // the witness
 	f.eventually("nobody leads", func() bool { _, _, _, ok := other.raft.Leader(f.shard); return !ok })
 	begun := time.Now()
-	requireNoLeader(t, publish(20*time.Second))
-	require.GreaterOrEqual(t, time.Since(begun), partition.LeaderHold, "the first one is held")
+	requireReadOnly(t, publish(20*time.Second))
+	require.Less(t, time.Since(begun), partition.LeaderHold, "no election can succeed")
 	for range 1000 { // half an hour, if each were held
-		requireNoLeader(t, publish(20*time.Second))
+		requireReadOnly(t, publish(20*time.Second))
 	}
 	f.start(2)
 	f.eventually("somebody leads", func() bool { _, _, _, ok := other.raft.Leader(f.shard); return ok })
 	require.NoError(t, publish(60*time.Second))
-}
-
-func requireNoLeader(t *testing.T, err error) {
-	t.Helper()
-	var e *code.Error
-	require.ErrorAs(t, err, &e)
-	require.Equal(t, code.NoLeader, e.Code)
-	require.Equal(t, code.EffectNone, e.Effect)
 }

@@ -24,13 +24,13 @@ func (n *Node) Publish(ctx context.Context, r api.Publish) (api.PublishReply, er
 	}
 	part, err := n.member.Wake(ctx, shard)
 	if err != nil {
-		return api.PublishReply{}, err
+		return api.PublishReply{}, n.member.OrNoQuorum(shard, err)
 	}
 	reply, err := part.Publish(ctx, r)
 	if err == nil {
 		reply.Partitions = uint32(len(q.Shards))
 	}
-	return reply, err
+	return reply, n.member.OrNoQuorum(shard, err)
 }
 
 // beginPublish is the api.BeginFunc of the API listener.
@@ -51,7 +51,7 @@ func (n *Node) beginPublish(ctx context.Context, r *api.Publish, deadline time.T
 	partitions := uint32(len(q.Shards))
 	return part.Begin(ctx, r, deadline, func(reply api.PublishReply, err error) {
 		reply.Partitions = partitions
-		done(explainFull(reply, err, func() (text, commands string) {
+		done(explainFull(reply, n.member.OrNoQuorum(shard, err), func() (text, commands string) {
 			text, commands, _ = part.Fill()
 			return text, commands
 		}))

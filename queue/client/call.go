@@ -283,7 +283,9 @@ func (t *tries) redirected(l *link, e *code.Error) bool {
 	case toHome:
 		addr = e.HomeAPI
 	case toLeader:
-		addr = e.LeaderAPI
+		if e.Code != code.ReadOnlyDegraded { // That address is a guess, for clients that would not move on without one.
+			addr = e.LeaderAPI
+		}
 	}
 	if addr = t.c.router.hint(t.h.to, addr, l.addr); addr == "" {
 		t.c.router.forget(t.h.to, l.addr)

@@ -114,6 +114,21 @@ func (r *Roster) Leader(shard uint64) (replica queue.ReplicaID, hostID, term uin
 	return replica, hostID, term, ok
 }
 
+// LastTerm returns the greatest term among this host's replica of a shard and the last reports of all its hosts.
+func (r *Roster) LastTerm(shard uint64) uint64 {
+	_, term := r.o.Local.OwnLeader(shard)
+	if r.o.Cold != nil {
+		own, _ := r.o.Cold(shard)
+		term = max(term, own.Term)
+	}
+	p, _ := r.Placement(shard)
+	for _, replica := range p.Replicas {
+		report, _ := r.Reported(replica.HostID, shard)
+		term = max(term, report.Term)
+	}
+	return term
+}
+
 // reportedLeader returns the leader of the greatest term among the reports of the shard's live hosts. A stalled host
 // also takes the last leader of cold replicas, because the shard may have gone cold without its replica.
 func (r *Roster) reportedLeader(shard uint64) (leader queue.ReplicaID, term uint64) {

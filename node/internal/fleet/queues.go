@@ -188,6 +188,8 @@ func (m *Member) Leader(shard uint64) api.PartitionInfo {
 	if _, host, term, ok := m.raft.Leader(shard); ok {
 		h, _ := m.View().Host(host)
 		info.LeaderHost, info.LeaderAPI, info.Term = host, address.Told(h.ClientAddr), term
+	} else {
+		info.Term = m.raft.LastTerm(shard)
 	}
 	info.QuorumState, info.Cold = m.quorumAt(shard, info.LeaderHost), m.raft.Cold().Rests(shard)
 	if info.Cold && info.QuorumState == partition.QuorumHealthy {

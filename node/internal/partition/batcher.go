@@ -46,6 +46,8 @@ type batcher struct {
 	now     func() host.ShardTime
 	timeout time.Duration
 	metrics *Metrics
+	// mayPropose, if set, is asked under mu before each proposal. Its error refuses the proposal's publishes.
+	mayPropose func() error
 
 	mu       sync.Mutex
 	waiting  []*pendingPublish
@@ -223,7 +225,7 @@ func (b *batcher) dropLapsedLocked(batch []*pendingPublish) []*pendingPublish {
 // mayCutLocked says whether the next batch goes out now: when nothing is in flight and no beat is awaited, or when it
 // is full enough to be worth a commit of its own.
 func (b *batcher) mayCutLocked() bool {
-	if len(b.waiting) == 0 || b.inFlight >= pipelineDepth {
+	if len(b.waiting) == 0 || b.closed || b.inFlight >= pipelineDepth {
 		return false
 	}
 	return b.inFlight == 0 && !b.crowd.armed.Load() || b.bytes >= fillBytes || b.messages >= fillMessages
@@ -252,6 +254,13 @@ func (b *batcher) takeLocked() []*pendingPublish {
 }
 
 func (b *batcher) sendLocked(batch []*pendingPublish) {
+	if b.mayPropose != nil {
+		if err := b.mayPropose(); err != nil {
+			b.inFlight--
+			b.refuseLocked(err, batch...)
+			return
+		}
+	}
 	now := b.now()
 	if now.Stamp == 0 {
 		// This host's clock is refused: delays and times to live cannot be made absolute.
@@ -337,10 +346,17 @@ func fail(batch []*pendingPublish, err error) {
 func (b *batcher) Close() {
 	b.mu.Lock()
 	b.closed = true
+	b.mu.Unlock()
+	b.refuseWaiting(code.New(code.NoLeader, "this host no longer leads the partition"))
+}
+
+// refuseWaiting answers the publishes that have not been proposed with err, whose effect must be none.
+func (b *batcher) refuseWaiting(err error) {
+	b.mu.Lock()
 	waiting := b.waiting
 	b.waiting, b.bytes, b.messages = nil, 0, 0
 	b.mu.Unlock()
-	fail(waiting, code.New(code.NoLeader, "this host no longer leads the partition"))
+	fail(waiting, err)
 }
 
 func (b *batcher) bufferLocked() []byte {

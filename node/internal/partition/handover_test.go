@@ -23,6 +23,7 @@ var storedOne = queue.Result{Code: code.OK, Index: 7, Publishes: []queue.Publish
 type pairFleet struct{ viewedFleet }
 
 func (pairFleet) FullReplicas(uint64) []Replica           { return []Replica{{1, 1}, {2, 2}} }
+func (pairFleet) NoQuorum(uint64) *code.Error             { return nil }
 func (pairFleet) Works(uint64) bool                       { return true }
 func (pairFleet) HandsOn(uint64, uint64) bool             { return false }
 func (pairFleet) Elsewhere(_ uint64, e *code.Error) error { return e }

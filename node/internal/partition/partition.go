@@ -70,6 +70,7 @@ type Fleet interface {
 	Follows(host, shard uint64) bool
 	Fitness(host, shard uint64) assign.Fitness
 	Unconfirmed(shard uint64) error
+	NoQuorum(shard uint64) *code.Error
 	SilentHosts(shard uint64, witnesses bool) string
 	Serves(host, shard uint64) bool
 	Settled(shard uint64, id queue.ReplicaID) bool
@@ -126,6 +127,7 @@ type Partition struct {
 	timers     timers
 	review     scheduleReview
 	level      *quorumLevel
+	loss       quorumLoss
 	probing    atomic.Bool   // a barrier is on its way
 	quorum     atomic.Uint32 // as it was last told in the log
 	configured atomic.Bool   // the shard's options are the catalog's
@@ -181,7 +183,7 @@ func Open(o Options) (*Partition, error) {
 		return o.Fleet.Divergent(o.Shard)
 	}
 	p.level = watchLevel(o.Raft, o.Shard, o.State)
-	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence}
+	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence, &p.loss}
 	p.candidates = &candidates{
 		shard: o.Shard, self: o.Self, fleet: o.Fleet, raft: p.raft, reader: o.State, stops: o.Stops,
 		leaderFor: o.LeaderFor,
@@ -206,6 +208,8 @@ func Open(o Options) (*Partition, error) {
 	p.keeper, p.receipt = k, home.NewReceipts(key[:])
 	p.batcher = newBatcher(p.raft.ProposeAsync, p.shardTime, proposeTimeout, o.Metrics)
 	p.batcher.follow(o.Beat)
+	p.batcher.mayPropose = p.mayPropose
+	p.level.whileLate(p.answerWaiting)
 	p.outbox = outbox.New(outbox.Options{
 		Shard: o.Shard, Self: o.Self, State: o.State, Targets: o.Targets, Propose: p.proposeForHome,
 		ReadIndex: p.raft.ReadIndex, Stamp: p.raft.Stamp, Now: p.boot, Logger: p.log,

@@ -142,12 +142,10 @@ func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync fun
 	}
 	strict = p.reader.Meta().Options.Durability == queue.DurabilityStrict
 	if strict && (inSync() < 2 || p.lastCopyStops()) {
-		return false, &code.Error{Code: code.InSyncNotEnough, Effect: code.EffectNone, RetryAfterMs: 500}
+		return false, tooFewCopies()
 	}
 	if p.recentQuorum() == QuorumReadOnly {
-		return false, &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
-			Text: "the partition has no quorum for writes in time" + p.silent() +
-				", nothing was stored: repeat after a pause"}
+		return false, p.readOnly()
 	}
 	return strict, nil
 }
@@ -196,6 +194,7 @@ const leaderlessAgain = time.Minute
 // silent, it waits for another one, and then fails with NO_LEADER: a client that repeats meanwhile would learn later of
 // it. Once LeaderHold is over nothing is held until there is a leader again: who asks a host that is cut off should ask
 // another one at once. What is held is bounded as what waits for its turn is; size is what the publish adds to it.
+// Nothing is held while no election can succeed.
 func (p *Partition) awaitLeader(ctx context.Context, size int) (leader queue.ReplicaID, host uint64, err error) {
 	for first := true; ; first = false {
 		changed := p.fleet.Changed()
@@ -203,6 +202,9 @@ func (p *Partition) awaitLeader(ctx context.Context, size int) (leader queue.Rep
 		if ok && (leader == p.self || p.fleet.Works(host) && !p.fleet.HandsOn(host, p.shard)) {
 			p.heardOfLeader()
 			return leader, host, nil
+		}
+		if lost := p.fleet.NoQuorum(p.shard); lost != nil {
+			return 0, 0, lost
 		}
 		if first {
 			held := p.held.Add(int64(size))

@@ -36,10 +36,13 @@ type electing struct {
 	raft
 	Fleet
 	leader  atomic.Uint64
+	lost    atomic.Pointer[code.Error]
 	changed chan struct{}
 }
 
 func (e *electing) Changed() <-chan struct{} { return e.changed }
+
+func (e *electing) NoQuorum(uint64) *code.Error { return e.lost.Load() }
 
 func (e *electing) Leader() (queue.ReplicaID, uint64, uint64, bool) {
 	id := e.leader.Load()
@@ -71,5 +74,13 @@ func TestHeldPublishesAreBounded(t *testing.T) {
 		require.True(t, code.Is(<-answers, code.NoLeader))
 		require.Equal(t, LeaderHold, time.Since(begun))
 		require.Zero(t, p.held.Load())
+
+		p.heardOfLeader()
+		go await(1)
+		synctest.Wait()
+		e.lost.Store(code.New(code.ReadOnlyDegraded, ""))
+		e.changed <- struct{}{}
+		require.True(t, code.Is(<-answers, code.ReadOnlyDegraded), "a held publish hears that no election can succeed")
+		require.Equal(t, LeaderHold, time.Since(begun))
 	})
 }

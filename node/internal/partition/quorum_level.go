@@ -48,6 +48,7 @@ type quorumLevel struct {
 
 	mu       sync.Mutex
 	apply    applyWatch
+	onLate   func() // see whileLate; may be nil
 	next     uint64
 	pending  map[uint64]time.Duration // when each was proposed
 	readOnly bool
@@ -112,11 +113,23 @@ func (l *quorumLevel) isReadOnly(now time.Duration) bool {
 	return l.readOnly
 }
 
-func (l *quorumLevel) advanceLocked(now time.Duration) {
-	var oldest time.Duration
+// whileLate has f called every slowProposal, without the lock, while the shard is read-only and has a proposal that is
+// older than QuorumAckTimeout.
+func (l *quorumLevel) whileLate(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onLate = f
+}
+
+func (l *quorumLevel) oldestLocked(now time.Duration) (age time.Duration) {
 	for _, at := range l.pending {
-		oldest = max(oldest, now-at)
+		age = max(age, now-at)
 	}
+	return age
+}
+
+func (l *quorumLevel) advanceLocked(now time.Duration) {
+	oldest := l.oldestLocked(now)
 	if oldest < slowProposal {
 		return
 	}
@@ -278,10 +291,15 @@ func (l *quorumLevel) watchApplyLocked() {
 	w.armed = true
 	time.AfterFunc(slowProposal, func() {
 		l.mu.Lock()
-		defer l.mu.Unlock()
+		now := w.boot()
 		w.armed = false
-		l.advanceLocked(w.boot())
+		l.advanceLocked(now)
 		l.watchApplyLocked()
+		late, onLate := l.readOnly && l.oldestLocked(now) >= QuorumAckTimeout, l.onLate
+		l.mu.Unlock()
+		if late && onLate != nil {
+			onLate()
+		}
 	})
 }
 

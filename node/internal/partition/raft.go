@@ -48,6 +48,7 @@ type hostRaft struct {
 	shard uint64
 	level *quorumLevel
 	fence *fence
+	loss  *quorumLoss
 }
 
 func (r hostRaft) Propose(ctx context.Context, cmd []byte) (queue.Result, error) {
@@ -73,7 +74,7 @@ func (r hostRaft) ProposeAsync(cmd []byte, timeout time.Duration, done func(queu
 		return
 	}
 	boot := r.h.Clock().Boot
-	number, size := r.level.began(boot()), len(cmd)
+	number, size, untilLost := r.level.began(boot()), len(cmd), r.loss.next()
 	p, err := r.h.ProposeAsync(r.shard, cmd, timeout)
 	go func() {
 		if err != nil {
@@ -81,7 +82,7 @@ func (r hostRaft) ProposeAsync(cmd []byte, timeout time.Duration, done func(queu
 			done(queue.Result{}, 0, err)
 			return
 		}
-		res, err := p.Wait(context.Background()) // The proposal has its own deadline.
+		res, err := p.Wait(untilLost) // The proposal has its own deadline.
 		r.level.ended(number, res.Index, size, boot())
 		copies := 0
 		if err == nil {
