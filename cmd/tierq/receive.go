@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 	"unicode/utf8"
 
@@ -122,13 +123,18 @@ func (a *app) receive(ctx context.Context, queue string, f receiveFlags) error {
 }
 
 func (r *receiver) run(ctx context.Context) error {
-	for {
+	for refusals := 0; ; {
 		n, err := r.round(ctx)
+		if err == nil {
+			refusals = 0
+		}
 		switch {
 		case ctx.Err() != nil && r.f.follow && (err == nil || code.Of(err) != nil):
 			return nil // stopped by the user
 		case err != nil && r.f.follow && mayPass(err):
 			r.a.complain(errorLine(code.Of(err)) + " (retrying)")
+			pauseAfter(ctx, code.Of(err), refusals)
+			refusals++
 			continue
 		case err != nil:
 			return err
@@ -142,6 +148,16 @@ func (r *receiver) run(ctx context.Context) error {
 		case n > 0 && !r.f.follow:
 			r.f.wait = 0 // what is there has come; more is not waited for
 		}
+	}
+}
+
+// pauseAfter waits before the repeat of a receive, because some refusals come at once. The pause doubles from 0.1 s to
+// 1.6 s with the number of earlier refusals, less some jitter, and is at least what the host has asked for.
+func pauseAfter(ctx context.Context, e *code.Error, earlier int) {
+	bound := 100 * time.Millisecond << min(earlier, 4)
+	select {
+	case <-time.After(max(bound/2+rand.N(bound/2), time.Duration(e.RetryAfterMs)*time.Millisecond)):
+	case <-ctx.Done():
 	}
 }
 

@@ -149,3 +149,44 @@ func TestDeadlineNamesTheLastRefusal(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedLookUpIsRepeatedAfterAPause(t *testing.T) { fleettest.Run(t, testRefusedLookUp) }
+
+func testRefusedLookUp(t *testing.T) {
+	f := fleetWithQueue(t, 1)
+	f.SetHook(func(c clienttest.Call) clienttest.Fate {
+		if c.Procedure == "LocateQueue" && c.N <= 5 {
+			return clienttest.Fate{Err: code.New(code.MutationFenced, "")} // A call does not repeat this by itself.
+		}
+		return clienttest.Fate{}
+	})
+	began := time.Now()
+	_, err := open(t, usual(f)).Publish(within(t, time.Minute), "q", client.Message{})
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, time.Since(began), (25+50+100+200+400)*time.Millisecond)
+}
+
+func TestReadOnlyHostIsLeftWithoutItsHint(t *testing.T) { fleettest.Run(t, testReadOnlyHostIsLeft) }
+
+func testReadOnlyHostIsLeft(t *testing.T) {
+	f := fleetWithQueue(t, 3)
+	o := usual(f)
+	o.Addrs = o.Addrs[:2]
+	c := open(t, o)
+	_, err := c.Publish(within(t, time.Minute), "q", client.Message{})
+	require.NoError(t, err)
+	cutOff := &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, LeaderAPI: f.Addr(3)}
+	var hinted atomic.Bool
+	f.SetLeader(2)
+	f.SetHook(func(c clienttest.Call) clienttest.Fate {
+		if c.Host == 3 {
+			hinted.Store(true)
+		} else if c.Host == 1 && c.Procedure == "Publish" {
+			return clienttest.Fate{Err: cutOff}
+		}
+		return clienttest.Fate{}
+	})
+	_, err = c.Publish(within(t, time.Minute), "q", client.Message{})
+	require.NoError(t, err)
+	require.False(t, hinted.Load(), "the named host may hang, and make the outcome unknown")
+}

@@ -235,11 +235,14 @@ func (l *placer) add(p *publish, msgs []Message) {
 // ask finds the partitions out for those who wait, each until its deadline.
 func (l *placer) ask() {
 	defer l.c.wg.Done()
-	for {
+	for refused := 0; ; refused++ {
 		ctx, cancel := context.WithDeadline(l.c.base, l.lastDeadline())
 		h := read(route{})
 		h.failed = l.refusal.hear
 		at, err := l.c.locateBy(ctx, h, l.queue)
+		if err != nil && l.asksAgain(callError(err)) { // The call has not paused if it has given up by itself.
+			_ = l.c.sleep(ctx, l.c.retryPause(refused, callError(err))) // The deadline is checked next.
+		}
 		cancel()
 		if l.asked(at, err) {
 			return
@@ -279,7 +282,7 @@ func (l *placer) asked(at located, err error) bool {
 	if e.Code == code.DeadlineExceeded && e.Text == "" { // The call has had no try.
 		e = withRefusal(e, l.refusal.Load())
 	}
-	again := worthWaiting(e) && !l.c.opts.FailFast && l.c.base.Err() == nil
+	again := l.asksAgain(e)
 	for _, w := range list {
 		if again && time.Now().Before(w.p.deadline) {
 			l.waiting = append(l.waiting, w)
@@ -289,6 +292,10 @@ func (l *placer) asked(at located, err error) bool {
 	}
 	l.asking = len(l.waiting) > 0
 	return !l.asking
+}
+
+func (l *placer) asksAgain(e *code.Error) bool {
+	return worthWaiting(e) && !l.c.opts.FailFast && l.c.base.Err() == nil
 }
 
 // forgetPlaces makes the next publish ask again: the queue is another one than it was. May be called with a stream's lock.
