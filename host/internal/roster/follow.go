@@ -118,14 +118,16 @@ func (c *Client) WatchAt(ctx context.Context, hostID uint64) error {
 			}
 		}
 	})
-	known := c.roster.Catalog()
+	known, began := c.roster.Catalog(), time.Now()
 	resp, err := peers.Service(hostID).WatchCatalog(ctx, connect.NewRequest(&peerv1.WatchCatalogRequest{
 		AfterVersion: known.Version(), WaitMs: uint32(watchWait.Milliseconds()), TakesCommands: c.takesCommands(known),
 	}))
 	if err != nil {
 		return peer.FromConnect(err)
 	}
-	_, err = c.take(known, resp.Msg)
+	if _, err = c.take(known, resp.Msg); err == nil && resp.Msg.Version == known.Version() {
+		task.Pause(ctx, RetryPause-time.Since(began)) // A host that closes answers at once, without news.
+	}
 	return err
 }
 
