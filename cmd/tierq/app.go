@@ -167,6 +167,9 @@ func (a *app) explain(c *cobra.Command, err error) (line string, exit int) {
 		if troubled, ok := errors.AsType[*troubledError](err); ok {
 			line += " (" + troubled.hosts + ")"
 		}
+		if _, ok := errors.AsType[outageError](err); ok {
+			return line, exitUnreachable
+		}
 		return line, exitOf(refused)
 	case errors.As(err, &check):
 		return check.text, exitRefused

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/queue/code"
 )
 
 func snapshotRun(a *app) *cobra.Command {
@@ -20,7 +21,8 @@ func snapshotRun(a *app) *cobra.Command {
 			"--keep. It removes only backups that it has made of this fleet. The fleet records the backup, and\n" +
 			"warns if none follows within 36 hours. A token with the role backup is enough.\n\n" +
 			"If DIR/latest names the backup of another fleet, the link stays, and the exit code is 4. Remove the\n" +
-			"link when you have restored that backup.",
+			"link when you have restored that backup.\n\n" +
+			"The exit code is 3 if a later run may succeed by itself, for example if a partition has no leader.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < 1 || keep > backup.MaxKeep {
 				return usagef("--keep %d: keep 1 to %d backups", keep, backup.MaxKeep)
@@ -28,9 +30,9 @@ func snapshotRun(a *app) *cobra.Command {
 			if cmd.Flags().Changed("tenant") {
 				return usagef("--tenant: this command saves all tenants: leave the flag out")
 			}
-			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
+			return asOutage(a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
 				return a.runBackup(ctx, fleet, args[0], keep)
-			})
+			}))
 		},
 	}
 	c.Flags().IntVar(&keep, "keep", 7,
@@ -54,6 +56,20 @@ func (a *app) runBackup(ctx context.Context, fleet backup.Fleet, dir string, kee
 		return ifCancelled(err, "%s is saved, but the fleet may not have recorded the backup", done.Dir)
 	}
 	return ifCancelled(err, "%s has no new backup, and has lost none: repeat the command", dir)
+}
+
+// outageError is a refusal that ends with the exit code of a fleet that does not answer.
+type outageError struct{ error }
+
+func (e outageError) Unwrap() error { return e.error }
+
+// asOutage marks the refusals of a fleet that is partly down or busy. A timer repeats only those runs.
+func asOutage(err error) error {
+	e := code.Of(err)
+	if e != nil && e.Code.Info().Class == code.ClassTransient && e.Code != code.AuthFailed && e.Code != code.TokenExpired {
+		return outageError{err}
+	}
+	return err
 }
 
 func runTable(done backup.RunResult) *table {

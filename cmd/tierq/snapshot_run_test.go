@@ -37,6 +37,23 @@ func datedIn(t *testing.T, dir string) []string {
 	return found
 }
 
+func TestBackupOfAFleetWithoutAQuorumIsToBeRepeated(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f := openTokenFleet(t)
+		dir := f.path("backups")
+		f.ok("queue create orders")
+		_, notes, exit := f.run("snapshot run", dir, "--token-file", f.token("default", "produce"))
+		require.Equal(t, exitRefused, exit, notes)
+
+		require.NoError(t, f.hosts.Nodes[1].Close())
+		require.NoError(t, f.hosts.Nodes[2].Close())
+		<-time.After(30 * time.Second)
+		_, notes, exit = f.run("snapshot run", dir)
+		require.Contains(t, notes, "NO_LEADER")
+		require.Equal(t, exitUnreachable, exit, notes)
+	})
+}
+
 func TestAMonthOfBackups(t *testing.T) { fleettest.Run(t, testAMonthOfBackups) }
 
 func testAMonthOfBackups(t *testing.T) {
