@@ -6,7 +6,7 @@ GO ?= go
 CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/fleettest ./internal/lean ./internal/memnet ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/trail
 
 # The build tags of files that `go test ./...` leaves out.
-TAGS := clients,deploy,examples,generate,integration,promtool,record,sim,upgrade
+TAGS := clients,deploy,examples,generate,integration,promtool,record,sdk,sim,upgrade
 
 # go test with both tiers. Without the tag, the tests of the integration tier skip.
 TEST_ALL = $(GO) test -tags integration
@@ -150,7 +150,7 @@ RELEASES := $(shell cut -c 1-7 test/compat/testdata/releases.txt)
 RELEASE := $(lastword $(RELEASES))
 
 .PHONY: compat
-compat: compat-api ## what worked with each release still works: API, commands, data, a rolling upgrade
+compat: compat-api compat-sdk ## what worked with each release still works: APIs, commands, data, a rolling upgrade
 	$(TEST_ALL) ./test/compat
 	for r in $(RELEASES); do $(MAKE) compat-upgrade RELEASE=$$r || exit 1; done
 
@@ -158,6 +158,11 @@ compat: compat-api ## what worked with each release still works: API, commands, 
 compat-api: ## apidiff against the record of each release
 	$(GO) -C test/compat/apicheck test .
 	for r in $(RELEASES); do $(GO) -C test/compat/apicheck run . check ../../.. ../testdata/$$r/api.txt || exit 1; done
+
+.PHONY: compat-sdk
+compat-sdk: ## the names and programs of each release's Python and TypeScript (needs docs/examples/environment.yml)
+	$(MAKE) -C queue/sdk/typescript build
+	$(GO) test -count=1 -tags integration,sdk -run TestPackage ./test/compat
 
 # Builds RELEASE in $$release, for the rest of a recipe's line. RELEASE_ENV adds variables for that build.
 WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && \
@@ -170,6 +175,7 @@ compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host
 .PHONY: compat-record
 compat-record: ## write the records of RELEASE, by default the last, in test/compat/testdata anew (needs git history)
 	$(WITH_RELEASE) && $(GO) -C test/compat/apicheck run . record "$$release" ../testdata/$(RELEASE)/api.txt && \
+		{ test ! -d "$$release/queue/sdk" || $(MAKE) -C "$$release/queue/sdk/typescript" build; } && \
 		$(GO) test -count=1 -tags record -run TestRecord ./test/compat -args -release="$$release/tierq" -commit=$(RELEASE)
 
 ##@ With other programs
@@ -193,14 +199,17 @@ worker-drill: ## Go, Python, TypeScript and tierq work through the same faults (
 # Builds the program as $$TIERQ_BIN, for the rest of a recipe's line.
 WITH_PROGRAM = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && export TIERQ_BIN="$$bin/tierq" && \
 	$(GO) build -o "$$TIERQ_BIN" ./cmd/tierq
-DRILL_PROGRAMS := $(CURDIR)/test/examples/testdata
+SDK_USERS := $(CURDIR)/test/examples/testdata $(CURDIR)/test/compat/sdk
 
 .PHONY: sdk
 sdk: ## lint, type-check and test the packages for Python and TypeScript (needs docs/examples/environment.yml)
 	$(WITH_PROGRAM) && $(MAKE) -C queue/sdk/python check test && $(MAKE) -C queue/sdk/typescript check test
-	cd queue/sdk/python && ruff check --no-cache --config pyproject.toml $(DRILL_PROGRAMS) && \
-		ruff format --no-cache --config pyproject.toml --check $(DRILL_PROGRAMS)
-	cd $(DRILL_PROGRAMS) && $(CURDIR)/queue/sdk/typescript/node_modules/.bin/biome ci --error-on-warnings .
+	cd queue/sdk/python && ruff check --no-cache --config pyproject.toml $(SDK_USERS) && \
+		ruff format --no-cache --config pyproject.toml --check $(SDK_USERS)
+	for dir in $(SDK_USERS); do \
+		cd $$dir && $(CURDIR)/queue/sdk/typescript/node_modules/.bin/biome ci --error-on-warnings . || exit 1; \
+	done
+	$(MAKE) compat-sdk
 
 .PHONY: recipes
 recipes: ## lint and test the recipes, on a real Postgres (needs docs/examples/recipes/environment.yml)

@@ -4,7 +4,9 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -16,12 +18,13 @@ import (
 // varying are the fields whose values differ from run to run. Only their presence is compared.
 var varying = []string{
 	"receipt", "first_delivered", "home", "home_api", "epoch", "leader", "index", "data_copies", "in_flight",
-	"ReceiptHandle", "ApproximateFirstReceiveTimestamp",
+	"ReceiptHandle", "ApproximateFirstReceiveTimestamp", "ageMs",
 }
 
 // ask runs a line of a script, and returns the rows of the answer. A line has the arguments of a command, or is
 //
 //	sqs ACTION JSON    a call of SQS
+//	api METHOD JSON    a call of tierq.v1; a last word selects one field of the answer
 //	quietly LINE       has no answer
 //	until TEXT LINE    is repeated until its answer holds TEXT, and has no answer
 //
@@ -42,6 +45,11 @@ func (p program) ask(t *testing.T, line string) (rows []any) {
 		}
 	case "sqs":
 		rows = decode(t, strings.ReplaceAll(p.sqs(t, words[1], words[2]), p.addr, "HOST"))
+	case "api":
+		rows = decode(t, p.call(t, words[1], words[2]))
+		if len(words) > 3 {
+			rows[0] = rows[0].(map[string]any)[words[3]]
+		}
 	default:
 		rows = decode(t, p.run(t, words...))
 	}
@@ -53,6 +61,30 @@ func (p program) ask(t *testing.T, line string) (rows []any) {
 	}
 	mask(rows, varying)
 	return rows
+}
+
+// call returns the answer to a call of tierq.v1, such as FleetService/ListHosts. The call must succeed.
+func (p program) call(t *testing.T, method, body string) string {
+	t.Helper()
+	url := "http://" + p.addr + "/tierq.v1." + method
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
+	require.NoError(t, err)
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Authorization", "Bearer "+p.token)
+	return fetch(t, req, method+" "+body)
+}
+
+// fetch returns the body of a response, whose status must be 200.
+func fetch(t *testing.T, req *http.Request, what string) string {
+	t.Helper()
+	req.Close = true
+	res, err := http.DefaultClient.Do(req)
+	require.NoError(t, err)
+	defer res.Body.Close()
+	answer, err := io.ReadAll(res.Body)
+	require.NoError(t, err)
+	require.Equal(t, http.StatusOK, res.StatusCode, "%s\n%s", what, answer)
+	return string(answer)
 }
 
 // mask hides the values of the named fields at any depth, and puts a hash in the place of a long text.

@@ -24,6 +24,9 @@ const second release = "6165a98"
 // third is the first release with cold partitions.
 const third release = "e2d3365"
 
+// fourth is the first release with `backup run`, and with packages for Python and TypeScript.
+const fourth release = "21f3e6c"
+
 // TestDataOfTheReleaseOpenWhole opens the directories of a fleet of the release that was killed. The older half of the
 // data is in the stores, the newer half in the Raft logs alone.
 func TestDataOfTheReleaseOpenWhole(t *testing.T) {
@@ -32,6 +35,9 @@ func TestDataOfTheReleaseOpenWhole(t *testing.T) {
 		auth := p.demandTokens(t)
 		p.addr = open(t, p.release.cooling(t, fleetOf(dir, freeAddr(t), auth), time.Hour), written)
 		p.answersAsRecorded(t, "data.answers.txt")
+		if p.release.since(t, fourth) {
+			p.continuesRuns(t)
+		}
 	})
 }
 
@@ -46,12 +52,17 @@ func TestSingleServerOfTheReleaseOpensWhole(t *testing.T) {
 
 // TestBackupOfTheReleaseRestoresWhole restores a backup of the same queues into a new fleet.
 func TestBackupOfTheReleaseRestoresWhole(t *testing.T) {
-	eachRelease(t, "", func(t *testing.T, p program) { p.restoresWhole(t, "backup.zip") })
+	eachRelease(t, "", func(t *testing.T, p program) { p.restoresWhole(t, "backup.zip", ".") })
 }
 
 // TestBackupOnABaseRestoresWhole does the same with a backup of the same moment that was saved with --base.
 func TestBackupOnABaseRestoresWhole(t *testing.T) {
-	eachRelease(t, second, func(t *testing.T, p program) { p.restoresWhole(t, "based.zip") })
+	eachRelease(t, second, func(t *testing.T, p program) {
+		if p.release.since(t, fourth) {
+			t.Skip("TestBackupRunRestoresWhole restores this release's backup on a base")
+		}
+		p.restoresWhole(t, "based.zip", ".")
+	})
 }
 
 // TestDefinitionsOfTheReleaseApply gives a new fleet a file that was written for the release, and the release's export.
@@ -62,13 +73,16 @@ func TestDefinitionsOfTheReleaseApply(t *testing.T) {
 	})
 }
 
-func (p program) restoresWhole(t *testing.T, archive string) {
+// restoresWhole restores the backup at a path within an archive, and returns the notes of the restore.
+func (p program) restoresWhole(t *testing.T, archive, path string) (notes string) {
 	dir, written := unpack(t, p.release.path(archive))
+	dir = filepath.Join(dir, path)
 	p.addr = open(t, fleetOf(t.TempDir(), freeAddr(t), nil), written)
 	p.run(t, "snapshot", "verify", dir)
-	p.run(t, "snapshot", "restore", dir)
+	_, notes = p.runWithNotes(t, "snapshot", "restore", dir)
 	p.restored = true
 	p.answersAsRecorded(t, "backup.answers.txt")
+	return notes
 }
 
 // answersAsRecorded repeats the commands of a record, and expects every field that the release has printed.
@@ -98,6 +112,9 @@ func maskRetries(got, want []any) {
 	}
 }
 
+// packedLatest is the file that holds the target of a backup's link "latest", because archive/zip packs no links.
+const packedLatest = "latest.link"
+
 // unpack returns a copy of an archive's files, and when they were written.
 func unpack(t *testing.T, name string) (dir string, written time.Time) {
 	archive, err := zip.OpenReader(name)
@@ -105,19 +122,26 @@ func unpack(t *testing.T, name string) (dir string, written time.Time) {
 	defer archive.Close()
 	dir = t.TempDir()
 	require.NoError(t, os.CopyFS(dir, archive))
+	if target, err := os.ReadFile(filepath.Join(dir, packedLatest)); err == nil {
+		require.NoError(t, os.Remove(filepath.Join(dir, packedLatest)))
+		require.NoError(t, os.Symlink(string(target), filepath.Join(dir, "latest")))
+	}
 	written, err = time.Parse(time.RFC3339, archive.Comment)
 	require.NoError(t, err)
 	return dir, written
 }
 
-// open starts hosts and returns an API address. Their clock starts ten minutes after written, so the delays and dedup
+// clockLead is how much later than a record was written the clock of its hosts starts.
+const clockLead = 10 * time.Minute
+
+// open starts hosts and returns an API address. Their clock starts clockLead after written, so the delays and dedup
 // ids of a record never grow old.
 func open(t *testing.T, configs []node.Config, written time.Time) string {
 	began := time.Now()
 	fleet := &node.Dev{}
 	t.Cleanup(func() { require.NoError(t, fleet.Close()) })
 	for _, c := range configs {
-		c.SetWallClock(func() time.Time { return written.Add(10*time.Minute + time.Since(began)) })
+		c.SetWallClock(func() time.Time { return written.Add(clockLead + time.Since(began)) })
 		n, err := node.Open(c, node.Listeners{}, zaptest.NewLogger(t, zaptest.Level(zap.WarnLevel)))
 		require.NoError(t, err)
 		fleet.Nodes = append(fleet.Nodes, n)

@@ -5,5 +5,6 @@
 // `make compat-record` plays the scripts and writes the records. A script continues the script of the same name of the
 // release before, so it adds only what its release can store. program.ask describes the lines of a script.
 //
-// `make compat` adds the Go API (apicheck) and the upgrade of a running fleet (TestUpgrade in test/upgrade).
+// `make compat` adds the Go API (apicheck), the packages for Python and TypeScript (the build tag sdk), and the upgrade
+// of a running fleet (TestUpgrade in test/upgrade).
 package compat

@@ -43,6 +43,13 @@ func present(t *testing.T, r release) program {
 // run returns what a command prints. The command must succeed.
 func (p program) run(t *testing.T, args ...string) string {
 	t.Helper()
+	out, _ := p.runWithNotes(t, args...)
+	return out
+}
+
+// runWithNotes also returns the command's standard error.
+func (p program) runWithNotes(t *testing.T, args ...string) (string, string) {
+	t.Helper()
 	if p.addr != "" {
 		args = append([]string{"--addr", p.addr, "--timeout", "60s", "--json"}, args...)
 	}
@@ -57,7 +64,7 @@ func (p program) run(t *testing.T, args ...string) string {
 		t.Log(load())
 	}
 	require.NoError(t, err, "tierq %s\n%s%s", strings.Join(args, " "), out, &stderr)
-	return string(out)
+	return string(out), stderr.String()
 }
 
 // load tells a starved machine from a fleet that hangs or spins. Only Linux has the files.

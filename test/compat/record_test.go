@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -29,6 +30,9 @@ var (
 	commitFlag  = flag.String("commit", "", "the release's name in testdata")
 )
 
+// tokenCommand matches a command that a restore prints on a line of its own.
+var tokenCommand = regexp.MustCompile("(?m)tierq token create [^`\n]*$")
+
 // TestRecord writes the records of a release anew. The expected answers are those of the release on its own data.
 func TestRecord(t *testing.T) {
 	require.Contains(t, releases(t), release(*commitFlag), "run `make compat-record`")
@@ -40,6 +44,12 @@ func TestRecord(t *testing.T) {
 		return
 	}
 	require.NoError(t, os.Mkdir(p.release.path("files"), 0o755))
+	if p.release.since(t, fourth) {
+		project := newProject(t, filepath.Join(filepath.Dir(p.path), "queue/sdk"), p.release)
+		for _, l := range languages {
+			p.writeLines(t, l.name+".txt", project.output(t, l, "names"))
+		}
+	}
 	p.recordFleet(t, true)
 
 	single := t.TempDir()
@@ -56,20 +66,31 @@ func TestRecord(t *testing.T) {
 }
 
 // recordFleet records a fleet's directories and backups. sinceSecond adds an export, and a backup on a base.
+// From the fourth release on, `backup run` makes that backup.
 func (p program) recordFleet(t *testing.T, sinceSecond bool) {
 	data, backup, base, based := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
+	runs, withRuns := t.TempDir(), p.release.since(t, fourth)
 	auth := p.demandTokens(t)
 	stop := p.serve(t, p.release.cooling(t, fleetOf(data, recordedAddr(t), auth), 5*time.Second))
 	p.play(t, "flushed.txt")
-	p.run(t, "snapshot", "save", "--all", base)
+	if withRuns {
+		p.runBackup(t, runs)
+	} else {
+		p.run(t, "snapshot", "save", "--all", base)
+	}
 	stop(syscall.SIGTERM)
 	stop = p.serve(t, p.release.cooling(t, fleetOf(data, recordedAddr(t), auth), time.Hour))
 	tables := storeTables(t, data)
 	p.play(t, "unflushed.txt")
 	p.run(t, "snapshot", "save", "--all", backup)
-	if sinceSecond {
+	if withRuns {
+		p.runBackup(t, runs)
+		p.pack(t, runs, "runs.zip")
+	} else if sinceSecond {
 		p.run(t, "snapshot", "save", "--all", "--base", base, based)
 		p.pack(t, based, "based.zip")
+	}
+	if sinceSecond {
 		export := p.run(t, "export", "--json=false")
 		require.NoError(t, os.WriteFile(p.release.path("files/export.yaml"), []byte(export), 0o644))
 	}
@@ -83,7 +104,10 @@ func (p program) recordFleet(t *testing.T, sinceSecond bool) {
 	stop(syscall.SIGKILL)
 	p.token = ""
 	stop = p.serve(t, fleetOf(t.TempDir(), recordedAddr(t), nil))
-	p.run(t, "snapshot", "restore", backup)
+	_, notes := p.runWithNotes(t, "snapshot", "restore", backup)
+	if withRuns {
+		p.writeLines(t, "tokens.txt", tokenCommand.FindAllString(notes, -1))
+	}
 	p.restored = true
 	p.recordAnswers(t, "backup.answers.txt", "questions.txt")
 	stop(syscall.SIGKILL)
@@ -198,6 +222,10 @@ func (p program) pack(t *testing.T, dir, name string) {
 	require.NoError(t, err)
 	for _, reserve := range reserves {
 		require.NoError(t, os.Remove(reserve))
+	}
+	if target, err := os.Readlink(filepath.Join(dir, "latest")); err == nil {
+		require.NoError(t, os.Remove(filepath.Join(dir, "latest")))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, packedLatest), []byte(target), 0o600))
 	}
 	var out bytes.Buffer
 	archive := zip.NewWriter(&out)

@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"regexp"
@@ -46,12 +45,5 @@ func (p program) sqs(t *testing.T, action, body string) string {
 	req.Header.Set("X-Amz-Target", target)
 	req.Header.Set("Authorization", fmt.Sprintf("AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%x",
 		key[1], scope, signed, signature))
-	req.Close = true
-	res, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	defer res.Body.Close()
-	answer, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	require.Equal(t, http.StatusOK, res.StatusCode, "sqs %s %s\n%s", action, body, answer)
-	return string(answer)
+	return fetch(t, req, "sqs "+action+" "+body)
 }
