@@ -25,7 +25,8 @@ import (
 )
 
 // TestUpgrade upgrades a fleet of the release host by host, under load, and creates a queue at every stage. The
-// partitions take the new format level by themselves, and not before the last full host is upgraded.
+// partitions take the new format level by themselves, and not before the last full host is upgraded. If the release
+// has the present levels, the whole fleet returns to the release at the end.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	for witnesses := range 2 {
@@ -70,8 +71,15 @@ func TestUpgrade(t *testing.T) {
 			u.reaches(presentLevel)
 
 			require.Equal(t, "call back\n", u.oldCommand("receive", "reminders", "--wait", "20s", "--ack"))
+			if presentLevel == u.release.level && presentCatalog == u.release.catalog {
+				for _, h := range u.Hosts {
+					u.swap(h, rig.Flags.Release)
+				}
+			}
 			u.finish()
-			u.returnAfterTheCatalog(full[0])
+			if presentCatalog > u.release.catalog {
+				u.returnAfterTheCatalog(full[0])
+			}
 		})
 	}
 }
@@ -223,7 +231,7 @@ func (u *upgrade) returnAfterTheCatalog(h *rig.Host) {
 		raw, err := os.ReadFile(filepath.Join(h.Dir, "catalog.copy"))
 		require.NoError(u.T, err)
 		view, err := catalog.DecodeView(raw)
-		if err == nil && !view.Reached(catalog.LevelKeep) {
+		if err == nil && !view.Reached(presentCatalog) {
 			return rig.ErrNotYet
 		}
 		return err

@@ -9,25 +9,31 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // release is what the tests of upgrades know of the program that -release names.
 type release struct {
-	level int // the highest format level of its shards
-	// first marks the first release. It has catalog level 1, and neither compares, fetches nor sleeps.
+	level   int // the highest format level of its shards
+	catalog int // the highest level of its catalog
+	// first marks the first release. It neither compares, fetches nor sleeps.
 	first bool
 }
 
 var releases = map[string]release{
-	"a5e6d50": {level: 4, first: true},
-	"6165a98": {level: 6},
-	"e2d3365": {level: 7},
+	"a5e6d50": {level: 4, catalog: 1, first: true},
+	"6165a98": {level: 6, catalog: 4},
+	"e2d3365": {level: 7, catalog: 5},
+	"21f3e6c": {level: 8, catalog: 6},
 }
 
 // presentLevel is the format level of this commit.
 var presentLevel = int(queue.MaxFormatLevel())
+
+// presentCatalog is the catalog's level in this commit.
+const presentCatalog = catalog.LevelKeep
 
 func theRelease(t *testing.T) release {
 	require.NotEmpty(t, rig.Flags.Release, "run `make compat-upgrade`")
