@@ -54,6 +54,10 @@ func DialWith(ctx context.Context, d *net.Dialer, address string) (c net.Conn, e
 	return c, err
 }
 
+// DialLocal connects to a datagram socket of this machine, which no Fake stands in for. A leading @ names an abstract
+// socket.
+func DialLocal(path string) (net.Conn, error) { return net.Dial("unixgram", path) }
+
 type hookKey struct{}
 
 // WithDialHook returns a context whose dials call hook with their connection, in the goroutine that dials. A caller

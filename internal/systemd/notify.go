@@ -4,11 +4,12 @@ package systemd
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 const (
@@ -41,7 +42,7 @@ func (m Manager) send(fields, status string) error {
 	if m == "" {
 		return nil
 	}
-	conn, err := net.Dial("unixgram", string(m)) // Go takes a leading @ for an abstract socket, as systemd does.
+	conn, err := network.DialLocal(string(m))
 	if err != nil {
 		return fmt.Errorf("notify the service manager: %w", err)
 	}

@@ -43,7 +43,7 @@ var rules = map[string]rule{
 	"internal/lean":                     {},
 	"internal/logbuffer":                {ours: []string{"internal/visible"}},
 	"internal/visible":                  {},
-	"internal/systemd":                  {},
+	"internal/systemd":                  {ours: []string{"internal/network"}},
 	"internal/jsonfault":                {},
 	"internal/sidebyside":               {},
 	"internal/timetable":                {},
