@@ -35,8 +35,8 @@ func procsAreGiven() bool {
 // resizeLook is how often a host looks whether its container has been resized.
 const resizeLook = 10 * time.Second
 
-// followCores chooses GOMAXPROCS anew whenever cores changes, until stop is called. The runtime does that by itself only
-// until procs has set a number.
+// followCores chooses GOMAXPROCS anew whenever cores changes, until stop is called. The runtime does that by itself
+// only until procs has set a number.
 func followCores(cores func() float64, every time.Duration) (stop func()) {
 	if procsAreGiven() {
 		return func() {}

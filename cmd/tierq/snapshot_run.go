@@ -66,7 +66,10 @@ func (e outageError) Unwrap() error { return e.error }
 // asOutage marks the refusals of a fleet that is partly down or busy. A timer repeats only those runs.
 func asOutage(err error) error {
 	e := code.Of(err)
-	if e != nil && e.Code.Info().Class == code.ClassTransient && e.Code != code.AuthFailed && e.Code != code.TokenExpired {
+	if e == nil || e.Code == code.AuthFailed || e.Code == code.TokenExpired {
+		return err
+	}
+	if e.Code.Info().Class == code.ClassTransient {
 		return outageError{err}
 	}
 	return err

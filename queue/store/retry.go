@@ -54,7 +54,8 @@ func (b *compactionBackoff) failed() {
 	time.AfterFunc(b.pause, b.resume)
 }
 
-// resume ends a pause. The scheduler looks for a waiting compaction whenever a permit returns, and has none after Close.
+// resume ends a pause. The scheduler looks for a waiting compaction whenever a permit returns, and gives no
+// permit after Close.
 func (b *compactionBackoff) resume() {
 	b.mu.Lock()
 	b.paused = false

@@ -72,7 +72,7 @@ func TestHostsMeetAtMultiplesOfWallTime(t *testing.T) {
 
 func TestBusyShare(t *testing.T) {
 	was := Times{Process: 1, Elapsed: 10, Cores: 1, MachineIdle: 50, Machine: 100}
-	require.InDelta(t, 0.9, Times{1.9, 11, 1, 59, 110}.busySince(was), 1e-9, "a container at its limit on an idle machine")
+	require.InDelta(t, 0.9, Times{1.9, 11, 1, 59, 110}.busySince(was), 1e-9, "a full container on an idle machine")
 	require.InDelta(t, 0.9, Times{1.1, 11, 1, 51, 110}.busySince(was), 1e-9, "a machine that others fill")
 	require.InDelta(t, 0.5, Times{1.5, 11, 1, 0, 0}.busySince(was), 1e-9, "a system that does not tell")
 	require.InDelta(t, 1, Times{1.5, 11, 0.5, 59, 110}.busySince(was), 1e-9, "a container resized to half a core")
