@@ -368,7 +368,8 @@ func (s *stream) expire() {
 			}
 			return false
 		}
-		late := code.New(code.DeadlineExceeded, "the time ran out while earlier messages of this producer were being tried")
+		late := code.New(code.DeadlineExceeded,
+			"the time ran out while earlier messages of this producer were being tried")
 		s.failOneLocked(it, withRefusal(late, s.refusal.Load()))
 		return true
 	})

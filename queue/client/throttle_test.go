@@ -42,7 +42,8 @@ func TestRetryPause(t *testing.T) {
 		for draw, want := range []time.Duration{row.least, row.most} {
 			c := &Client{opts: Options{RetryBase: 50 * ms, RetryCap: 2000 * ms}}
 			c.opts.Rand = func() float64 { return float64(draw) }
-			require.Equal(t, want, c.retryPause(row.n, &code.Error{Code: row.code, RetryAfterMs: row.askedMs}), "%+v", row)
+			refusal := &code.Error{Code: row.code, RetryAfterMs: row.askedMs}
+			require.Equal(t, want, c.retryPause(row.n, refusal), "%+v", row)
 		}
 	}
 }

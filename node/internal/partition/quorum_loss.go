@@ -50,7 +50,8 @@ func (p *Partition) answerWaiting() {
 // readOnly is the refusal of a publish while commits are late.
 func (p *Partition) readOnly() error {
 	return &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
-		Text: "the partition has no quorum for writes in time" + p.silent() + ", nothing was stored: repeat after a pause"}
+		Text: "the partition has no quorum for writes in time" + p.silent() +
+			", nothing was stored: repeat after a pause"}
 }
 
 // mayPropose refuses the publishes of a strict queue that has lost its second copy while they waited for their turn.
