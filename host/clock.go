@@ -104,6 +104,7 @@ func (c *Clock) Compared() (queue.Stamp, error) {
 type hostTime struct {
 	earliest, latest queue.Stamp
 	uncompared       bool
+	suspect          bool        // the clock is uncompared, and far ahead of recorded on a machine that has just booted
 	recorded         queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
 }
 
@@ -118,10 +119,12 @@ func (c *Clock) now() (hostTime, error) {
 		return hostTime{}, code.New(code.ClockSkew, "%s", code.ClockSkew.Info().Text)
 	}
 	earliest, doubt := c.goesByLocked(now), queue.Stamp((c.latest - c.earliest).Milliseconds())
-	return hostTime{
-		earliest: earliest, latest: earliest + doubt,
-		uncompared: c.standing == clockUncompared, recorded: queue.Stamp(c.start.recorded),
-	}, nil
+	t := hostTime{earliest: earliest, latest: earliest + doubt}
+	if t.uncompared = c.standing == clockUncompared; t.uncompared {
+		_, t.suspect = c.start.suspects(c.accepted, now)
+		t.recorded = queue.Stamp(c.start.recorded)
+	}
+	return t, nil
 }
 
 // confirmedMs implements peer.Config.ConfirmedMs.

@@ -39,6 +39,7 @@ func TestSingleServerWaitsForNTP(t *testing.T) {
 	c := bootClock(8*time.Hour, true, false)
 	require.False(t, c.isConfirmed())
 	require.Equal(t, rightNow, shardTime(readAgain(t, c.Clock), rightNow).Stamp)
+	require.True(t, shardTime(readAgain(t, c.Clock), rightNow).Suspect)
 	c.off = 0
 	require.True(t, c.isConfirmed(), "the correction is no jump to refuse")
 

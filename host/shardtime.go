@@ -65,6 +65,9 @@ type ShardTime struct {
 	Wall queue.Stamp
 	// Latest is the latest time that may be right. New lives begin there, so a corrected clock shortens none.
 	Latest queue.Stamp
+	// Suspect says that Wall may be far ahead, because the machine has just booted. A delay must not count from Wall then,
+	// or its message would wait for as long as the clock is wrong.
+	Suspect bool
 	// OldLevel is for the caller to set below queue.LevelKeep. A host of an earlier version may then stamp commands,
 	// and such a host keeps up the lead of the shard's clock.
 	OldLevel bool
@@ -72,7 +75,7 @@ type ShardTime struct {
 
 // shardTime combines a host's time with a shard's clock.
 func shardTime(t hostTime, shard queue.Stamp) ShardTime {
-	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard)}
+	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard), Suspect: t.suspect}
 	out.Wall = min(out.Stamp, t.latest)
 	switch {
 	case t.uncompared && shard != 0:

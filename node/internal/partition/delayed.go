@@ -78,6 +78,9 @@ func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (que
 		if o, wait := p.reader.Meta().Options, uint64(r.Delay.Milliseconds()); wait > o.MaxDelayMs {
 			return 0, p.dueTooLate(&o, wait, fmt.Sprintf("delay_ms: %d (%s)", wait, span(wait)))
 		}
+		if err := p.mayDelay(r.Delay); err != nil {
+			return 0, err
+		}
 		change.NewVisibleAt = t.After(r.Delay)
 		if err := mayReschedule(p.reader.Meta(), &m, change.NewVisibleAt, p.orAllow); err != nil {
 			return 0, err

@@ -35,6 +35,20 @@ var bootClockStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A delay that counts from a clock far ahead would not end for 400 days.
+	"delay-from-a-wrong-clock": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("F", disk.Strict)))
+		u.open()
+		q := u.awaitQueue(u.shortLog())
+		u.send(q, 1)
+		u.working.Go(func() {
+			time.Sleep(3 * sec)
+			u.send(q, 100) // Some of these have a delay.
+		})
+		u.bootWithClock(u.hosts[0], wrongBy, 0)
+		u.verify()
+	},
+
 	// A message that is published by a clock far behind must not count as old once the clock is right.
 	"slow-clock-after-a-long-stop": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings(pick(r, "F", "FFW"), disk.Strict)))
