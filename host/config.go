@@ -122,6 +122,9 @@ type Config struct {
 	// Defaults to catalog.MaxReplicasPerHost. Must be in [8, 20,000].
 	MaxRunning int
 
+	// Memory sizes the caches and buffers.
+	Memory MemoryConfig
+
 	// ManyShards lets idle replicas cost less memory and CPU, and elections take longer (docs/reference/config.md#profiles). It is the same for all hosts of a
 	// process.
 	ManyShards bool
@@ -271,6 +274,8 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.MinFetchBytes, 16<<20)
 	setDefault(&c.ColdAbove, catalog.MaxReplicasPerHost)
 	setDefault(&c.ColdAfter, 2*time.Minute)
+	setDefault(&c.Memory.ReplicationBytes, defaultReplicationBytes)
+	setDefault(&c.Memory.StateWorkers, defaultStateWorkers)
 	setDefault(&c.MaxRunning, catalog.MaxReplicasPerHost)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
@@ -318,6 +323,9 @@ func (c *Config) Validate() error {
 	}
 	if c.RepairAfter != 0 && (c.RepairAfter < LeastRepairAfter || c.RepairAfter > MostRepairAfter) {
 		fail("Config.RepairAfter: %v is not in [%v, %v]", c.RepairAfter, LeastRepairAfter, MostRepairAfter)
+	}
+	if m := c.Memory; m.StateWorkers != 0 && m.StateWorkers < 4 || m.ReplicationBytes < 0 || m.DedupFilterBytes < 0 {
+		fail("Config.Memory: StateWorkers must be at least 4, and no size may be negative")
 	}
 	if c.MaxRunning != 0 && (c.MaxRunning < 8 || c.MaxRunning > 20_000) {
 		fail("Config.MaxRunning: %d is not in [8, 20000]", c.MaxRunning)

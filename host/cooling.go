@@ -133,7 +133,10 @@ func lagsBehind(ros *roster.Roster, p catalog.Placement, own catalog.Replica, no
 }
 
 // pressed says whether calls will soon be refused for the number of running replicas.
-func (c *cooler) pressed() bool { return c.engine.count() > c.cfg.MaxRunning*3/4 }
+func (c *cooler) pressed() bool {
+	running := c.engine.count()
+	return running > c.cfg.MaxRunning*3/4 || running > lowMemoryRunning*3/4 && c.cfg.Memory.isLow()
+}
 
 func (c *cooler) crowded() bool {
 	return c.engine.count() > min(crowdAt(c.wakeRate), c.cfg.MaxRunning/4)

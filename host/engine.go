@@ -36,6 +36,7 @@ type engine struct {
 	holds    holds
 	steps    *steps
 	stall    *stall
+	backlogs *flow.BacklogPool
 	replicas sync.Map     // shard → *running
 	size     atomic.Int64 // of replicas
 
@@ -61,6 +62,7 @@ func newEngine(s service) *engine {
 	e := &engine{
 		service: s, registry: NewRegistry(), leaders: newLeaderBoard(), gate: newGate(),
 		steps: newSteps(s.cfg.ExecWorkers, s.tasks.Uptime), stall: newStall(), catalogApplied: task.NewBell(),
+		backlogs: flow.NewBacklogPool(int(s.cfg.Memory.ReplicationBytes)),
 	}
 	e.catalogMachine = &catalog.Machine{OnChange: e.catalogApplied.Ring}
 	e.registry.OnConflict = e.conflict

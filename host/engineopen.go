@@ -85,6 +85,7 @@ func (e *engine) nodeHostConfig(dir string, hooks engineHooks) (config.NodeHostC
 			NodeRegistryFactory: e.registry.Factory(), TransportFactory: hooks.transports,
 		},
 	}
+	nhc.Expert.Engine.SnapshotShards = uint64(e.cfg.Memory.StateWorkers)
 	err := wal.Configure(&nhc, wal.Options{
 		Dir:           e.cfg.logDir(),
 		Kind:          e.cfg.LogKind,
@@ -92,6 +93,8 @@ func (e *engine) nodeHostConfig(dir string, hooks engineHooks) (config.NodeHostC
 		ExecWorkers:   e.cfg.ExecWorkers,
 		LowSpaceBytes: e.cfg.LowSpaceBytes,
 		SegmentBytes:  hooks.segmentBytes,
+		CacheBytes:    e.cfg.Memory.LogCacheBytes,
+		IndexBytes:    e.cfg.Memory.LogIndexBytes,
 		MaxIdleFiles:  e.cfg.LogIdleFiles,
 		OnLastEntry:   hooks.onLastEntry,
 		OnOpen:        func(l *wal.Log) { e.raftLog.Store(l) },
@@ -104,7 +107,7 @@ func (e *engine) nodeHostConfig(dir string, hooks engineHooks) (config.NodeHostC
 		Logger:            e.log.Named("wal"),
 		Registerer:        e.cfg.Registerer,
 	})
-	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, e.steps, e.termsSaved}
+	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, e.steps, e.termsSaved, e.withoutBodies}
 	nhc.Expert.FS = newEngineFS()
 	return nhc, err
 }

@@ -65,6 +65,7 @@ func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	}
 	if v, ok := h.engine.replicas.Load(info.ShardID); ok {
 		h.copies.reportOwnTo(v.(*running), leader)
+		h.engine.backlogs.BeginTerm(&v.(*running).intake.backlog, info.Term)
 	}
 	if h.cfg.OnLeader != nil {
 		h.cfg.OnLeader(info.ShardID, leader, info.Term)

@@ -18,6 +18,7 @@ func (r *runner) machineOptions(run *running) replica.Options {
 	key := replicaKey{Shard: run.shard, Replica: uint64(run.id)}
 	return replica.Options{
 		Store:       r.states.store,
+		Machine:     queue.Options{DedupFilterBytes: r.cfg.Memory.DedupFilterBytes},
 		Installer:   fittingInstaller{r.cfg.Installer, key, r.log, r.disk, r.states.store, r.outbound},
 		EvidenceDir: filepath.Join(r.cfg.DataDir, datadir.EvidenceDir),
 		OnOpen:      func(_, _ uint64, m *queue.QueueStateMachine) { r.opened(run, m) },
@@ -67,6 +68,7 @@ func (r *runner) opened(run *running, m *queue.QueueStateMachine) {
 	meta := m.Meta()
 	run.clock.observe(meta.Clock, r.engine.clock.Boot())
 	run.applied.Store(uint64(meta.Applied))
+	run.opened.Store(uint64(meta.Applied))
 	run.state.open(m)
 	r.isolation.open(run, func() {
 		if r.cfg.OnReplicaStarted != nil {
@@ -78,6 +80,7 @@ func (r *runner) opened(run *running, m *queue.QueueStateMachine) {
 // appliedUpdate is called by the state machine after each Update.
 func (r *runner) appliedUpdate(run *running, a queue.Applied) {
 	run.applied.Store(uint64(a.Index))
+	r.engine.backlogs.Applied(&run.intake.backlog, uint64(a.Index))
 	run.idle.applied.Store(int64(r.tasks.Uptime()))
 	r.copies.reportOwn(run)
 	r.cutter.cutLog(run)
@@ -92,6 +95,7 @@ func (r *runner) appliedUpdate(run *running, a queue.Applied) {
 func (r *runner) installed(run *running) {
 	run.state.call(func(reader queue.Reader) {
 		run.applied.Store(uint64(reader.Meta().Applied))
+		r.engine.backlogs.Applied(&run.intake.backlog, run.applied.Load())
 		run.idle.applied.Store(int64(r.tasks.Uptime()))
 		r.copies.reportOwn(run)
 		run.clock.observe(reader.Meta().Clock, r.engine.clock.Boot())

@@ -36,7 +36,10 @@ func (i fittingInstaller) Save(
 	w io.Writer, shard, index uint64, level uint32, each func(func(k, v []byte) error) error, stop <-chan struct{},
 ) error {
 	s := i.outbound
-	if at, granted := s.granted.Load(shard); !s.isLarge(shard) || granted && time.Since(at.(time.Time)) < grantFor {
+	at, granted := s.granted.Load(shard)
+	real := !s.isLarge(shard) || granted && time.Since(at.(time.Time)) < grantFor
+	if real && s.slots.await(stop) { // Without a slot, the placeholder makes the engine ask again.
+		defer s.slots.free()
 		return i.Installer.Save(w, shard, index, level, each, stop)
 	}
 	_, err := w.Write(placeholder)

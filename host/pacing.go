@@ -87,7 +87,7 @@ func (t *transports) hasMemoryFor(run *running, m *raftpb.Message) bool {
 		marks, _ := t.engine.logMarks(run.shard) // 0 with a stock log: the leader then goes by the engine's reports
 		return marks.Commit
 	}
-	admitted := run.intake.backlog.Admit(m, run.applied.Load(), committed)
+	admitted := t.engine.backlogs.Admit(&run.intake.backlog, m, run.applied.Load, committed)
 	if !admitted && run.intake.applyWarning.Due() {
 		t.log.Warn("a follower takes no more entries until it has applied those it has: check this host's disk and CPU",
 			event.Is("apply-behind"), zap.Uint64("shard", run.shard), zap.Uint64("applied", run.applied.Load()))

@@ -107,6 +107,7 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	err := r.callEngine(p, own, run)
 	if err != nil {
 		r.engine.replicas.Delete(p.Shard)
+		r.engine.backlogs.Close(&run.intake.backlog)
 		r.engine.counted(run.shard, -1)
 		dropReplicaSeries(run)
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
@@ -255,6 +256,7 @@ func (r *runner) cool(run *running, commit func() bool) bool {
 func (r *runner) endLocked(run *running, cools bool) {
 	shard := run.shard
 	r.engine.replicas.Delete(shard)
+	r.engine.backlogs.Close(&run.intake.backlog)
 	r.engine.counted(run.shard, -1)
 	err := r.engine.nodeHost.StopReplica(shard, uint64(run.id))
 	if err != nil && !errors.Is(err, dragonboat.ErrShardNotFound) {

@@ -32,6 +32,7 @@ type running struct {
 	hasWitness atomic.Bool   // the shard has had one since the start: copies are reported (G1)
 	savedTerm  atomic.Uint64 // the last term on disk
 	applied    atomic.Uint64 // as the state machine last told
+	opened     atomic.Uint64 // the applied index when the engine opened the state
 	received   atomic.Uint64 // index of the newest snapshot of which something was received
 	recovered  atomic.Uint64 // index of the newest snapshot that the engine has installed
 	marked     atomic.Uint64 // the replica whose messages say that it reads marks (marks.go), as leader

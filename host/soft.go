@@ -84,11 +84,9 @@ func softVariables() []softVariable {
 		{SoftSetting{"InMemEntrySliceSize", 512, 4}, &engineEntrySlice, 0},
 		// Must stay below InMemEntrySliceSize, or the engine panics.
 		{SoftSetting{"MinEntrySliceFreeSize", 96, 1}, &engineMinEntrySlice, 0},
-		// The most that the step worker of all shards reads at once for one lagging follower. A larger single
-		// entry still goes, alone.
-		{SoftSetting{"MaxEntrySize", 64 << 20, 4 << 20}, &engineMaxEntrySize, 0},
-		// The same for entries on their way to the state machine.
-		{SoftSetting{"MaxApplyEntrySize", 64 << 20, 4 << 20}, &engineMaxApplySize, 0},
+		// The most that the step worker of all shards reads at once for one replica (enginereads.go).
+		{SoftSetting{"MaxEntrySize", 64 << 20, offerBytes}, &engineMaxEntrySize, 0},
+		{SoftSetting{"MaxApplyEntrySize", 64 << 20, applyBytes}, &engineMaxApplySize, 0},
 		// In ms. Each periodic sync stops a shard's apply for a whole flush. The store flushes by age instead.
 		{SoftSetting{"SyncTaskInterval", 180_000, 30 * 24 * 3_600_000}, &engineSyncInterval, 0},
 	}

@@ -22,7 +22,7 @@ func TestApplySoftSettingsReachesTheEngine(t *testing.T) {
 	require.EqualValues(t, 128, engineProposalQueue)
 	require.GreaterOrEqual(t, engineReceiveQueue, uint64(256))
 	require.Less(t, engineMinEntrySlice, engineEntrySlice)
-	require.EqualValues(t, 4<<20, engineMaxEntrySize)
+	require.EqualValues(t, 4<<20+1, engineMaxEntrySize)
 	require.EqualValues(t, 4<<20, engineMaxApplySize)
 }
 

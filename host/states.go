@@ -32,6 +32,8 @@ func (s *storage) openStates(dir string, guard repairGuard) (*states, error) {
 	faults := task.NewBell()
 	opened, err := s.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
+			CacheBytes:        s.cfg.Memory.BlockCacheBytes,
+			MemTableBytes:     uint64(s.cfg.Memory.MemTableBytes),
 			MaxOpenFiles:      s.cfg.StoreOpenFiles,
 			MaxUnflushedBytes: s.disk.maxUnflushedBytes(),
 			KeepFreeBytes:     2 * uint64(s.disk.maxUnflushedBytes()),

@@ -44,6 +44,7 @@ type stateSender struct {
 	standings   *standing.Table
 	logHolds    *hold.Table // the logs that are kept for fetches
 	wakeCatchUp task.Bell
+	slots       *stateSlots
 
 	canFetch func() bool // whether this host fetches and serves states
 
@@ -148,6 +149,7 @@ type outboundState struct {
 
 	conn           raftio.ISnapshotConnection // nil after the first chunk: the stream is discarded
 	turn           chan struct{}              // holds a token of this stream, if not nil
+	hasSlot        bool
 	estimate, sent uint64
 }
 
@@ -188,6 +190,8 @@ func (o *outboundState) begin(first *raftpb.Chunk, ofQueue bool) error {
 		if s.discards(first) {
 			return nil
 		}
+		s.slots.force()
+		o.hasSlot = true
 		turns, _ := s.turns.LoadOrStore(o.target, make(chan struct{}, statesAtOnce))
 		select {
 		case turns.(chan struct{}) <- struct{}{}:
@@ -216,7 +220,10 @@ func (o *outboundState) Close() {
 	if o.turn != nil {
 		<-o.turn
 	}
-	o.conn, o.turn = nil, nil
+	if o.hasSlot {
+		o.t.s.slots.free()
+	}
+	o.conn, o.turn, o.hasSlot = nil, nil, false
 }
 
 // awaitsState says whether a follower's whole state is held back.

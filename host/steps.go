@@ -22,6 +22,7 @@ type steps struct {
 	now     func() time.Duration
 	workers []stepWorker
 	writes  health.Meter
+	load    writeLoad
 
 	mu       sync.Mutex
 	applying map[uint64]time.Duration // by shard, since when
@@ -84,6 +85,7 @@ type steppedLogs struct {
 	config.LogDBFactory
 	steps *steps
 	saved func([]raftpb.Update)
+	wrap  func(raftio.ILogDB) raftio.ILogDB
 }
 
 // Create implements config.LogDBFactory.
@@ -92,7 +94,7 @@ func (f steppedLogs) Create(c config.NodeHostConfig, busy config.LogDBCallback, 
 	if err != nil {
 		return nil, err
 	}
-	return steppedLog{log, f.steps, f.saved}, nil
+	return steppedLog{f.wrap(log), f.steps, f.saved}, nil
 }
 
 type steppedLog struct {
@@ -117,6 +119,7 @@ func (l steppedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error 
 	w.saving.Store(0)
 	if bytes, durable := savedBytes(updates); durable {
 		l.steps.writes.Wrote(began, now, bytes)
+		l.steps.load.add(now, updates, bytes)
 	}
 	return err
 }

@@ -188,6 +188,8 @@ func (w *waker) begin(shard uint64, why cause) (*wake, error) {
 	case why == byCall && running+w.waiting >= w.cfg.MaxRunning,
 		why == byMessage && running+w.starting >= 2*w.cfg.MaxRunning:
 		return nil, w.refuse("the partition is cold, and this host runs as many replicas as cold.max_running allows")
+	case why == byCall && running+w.waiting >= lowMemoryRunning && w.cfg.Memory.isLow():
+		return nil, w.refuse("the partition is cold, and this host is near its memory limit")
 	case why == byCall && (w.waiting >= MaxWaitingWakes || w.tenants[q.Tenant] >= MaxTenantWakes):
 		return nil, w.refuse("the partition is cold, and too many others wait for their start")
 	case why == byCall:

@@ -65,6 +65,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		Address:      h.storage.cache.Book().PeerAddress,
 		Wall:         h.cfg.WallClock,
 		Boot:         h.cfg.BootClock,
+		LowMemory:    h.cfg.Memory.IsLow,
 		ConfirmedMs:  func() int64 { return h.clock.confirmedMs() },
 		Backend:      backend,
 		CatalogNews:  backend,
@@ -125,7 +126,7 @@ func wireMessages(h *RaftHost) {
 	inbound := &stateReceiver{service: s, disk: st.disk, peers: h.peers, roster: h.roster}
 	outbound := &stateSender{
 		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings, logHolds: logHolds,
-		wakeCatchUp: wakeCatchUp,
+		wakeCatchUp: wakeCatchUp, slots: newStateSlots(h.cfg.Memory.StateWorkers / 2),
 	}
 	h.cold.roster, h.cold.peers = h.roster, h.peers
 	h.cold.waker = newWaker(s, h.engine, h.cold.notes, h.roster, h.copies)

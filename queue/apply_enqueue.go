@@ -63,7 +63,7 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		r.Code = code.QueueRetired
 		return
 	}
-	t.s.dedupFilter.step(t.s.shard)
+	t.s.dedupFilter.step(t.s.shard, t.s.opts.DedupFilterBytes)
 	t.unmatched = t.findUnmatched(c)
 	others, free := t.roomForLetters(c)
 	if t.r == t.b && t.s.needsRoom(c) && !t.makeRoom(others) {

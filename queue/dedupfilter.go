@@ -17,7 +17,7 @@ const (
 	bloomIDsPerWord = 5
 	// maxBloomBytes bounds one Bloom filter. Beyond its capacity it gives more false positives.
 	maxBloomBytes = 16 << 20
-	// allBloomBytes bounds the Bloom filters of a process. A shard that gets none reads the store for each id.
+	// allBloomBytes is the default of Options.DedupFilterBytes.
 	allBloomBytes = 64 << 20
 	// scanPerLookup is about how many stored ids a filter under construction reads for each id that is looked up.
 	scanPerLookup = 4
@@ -44,9 +44,9 @@ type bloom struct {
 }
 
 // newBloom returns nil if the process has no memory left for it.
-func newBloom(capacity int) *bloom {
+func newBloom(capacity int, allBytes int64) *bloom {
 	size := int64(min(8*(1+capacity/bloomIDsPerWord), maxBloomBytes))
-	if bloomBytes.Add(size) > allBloomBytes {
+	if bloomBytes.Add(size) > allBytes {
 		bloomBytes.Add(-size)
 		return nil
 	}
@@ -113,17 +113,17 @@ func (f *dedupFilter) remove(h dedupHash) {
 }
 
 // step goes on with the construction, or begins one. r must hold every id that was added and not removed.
-func (f *dedupFilter) step(r store.Reader) {
+func (f *dedupFilter) step(r store.Reader, allBytes int64) {
 	switch next, whole := f.next, f.whole; {
 	case next != nil && next.added > next.capacity: // There are more ids than expected, in the part that it has read.
-		f.begin(min(uint64(next.added)*(^uint64(0)/max(f.scanned, 1<<48)), 1<<30))
+		f.begin(min(uint64(next.added)*(^uint64(0)/max(f.scanned, 1<<48)), 1<<30), allBytes)
 	case next != nil:
 	case whole != nil && whole.added > whole.capacity:
-		f.begin(uint64(whole.added - whole.removed))
+		f.begin(uint64(whole.added-whole.removed), allBytes)
 	case whole == nil && f.lookups < dedupFilterAfter:
 		return
 	case whole == nil:
-		f.begin(0)
+		f.begin(0, allBytes)
 	}
 	if f.next != nil && f.lookups > 0 {
 		f.scan(r, scanPerLookup*f.lookups)
@@ -132,8 +132,8 @@ func (f *dedupFilter) step(r store.Reader) {
 }
 
 // begin starts a filter for twice so many ids. Without memory for it, the full filter makes room for a later try.
-func (f *dedupFilter) begin(ids uint64) {
-	if f.next, f.scanned = newBloom(2*max(int(ids), dedupFilterAfter)), 0; f.next == nil {
+func (f *dedupFilter) begin(ids uint64, allBytes int64) {
+	if f.next, f.scanned = newBloom(2*max(int(ids), dedupFilterAfter), allBytes), 0; f.next == nil {
 		f.whole = nil
 	}
 }

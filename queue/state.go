@@ -38,6 +38,11 @@ type Options struct {
 	//
 	// Defaults to 1,024.
 	ProducerCache int
+	// DedupFilterBytes bounds the Bloom filters of dedup ids. The filters of all state machines in the process count.
+	// A shard that gets no filter reads the store for each id.
+	//
+	// Defaults to 64 MiB.
+	DedupFilterBytes int64
 }
 
 // QueueStateMachine applies the six commands to one shard's key space, deterministically: what it stores and answers
@@ -137,6 +142,9 @@ func openIter(r store.Reader, lower, upper []byte) *store.Iter {
 
 // Open reads a shard's state, or begins an empty one with default options. Errors are of the store, or ErrCorrupt.
 func Open(shard *store.Shard, opts Options) (s *QueueStateMachine, err error) {
+	if opts.DedupFilterBytes == 0 {
+		opts.DedupFilterBytes = allBloomBytes
+	}
 	if opts.ProducerCache == 0 {
 		opts.ProducerCache = 1024
 	}

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 )
 
 const (
-	// maxMergeBytes bounds a difference that is left for one batch.
+	// maxMergeBytes is the default of FetchOptions.MergeBytes.
 	maxMergeBytes = 64 << 20
 	// syncEvery is how much work a crash can undo. Each sync flushes the whole store.
 	syncEvery   = 2 * time.Second
@@ -24,7 +25,7 @@ const (
 // ErrNoSource is wrapped by the error of a fetch for which no host lists.
 var ErrNoSource = errors.New("no source is left")
 
-// FetchOptions are per process. All fields must be set.
+// FetchOptions are per process. All fields but MergeBytes must be set.
 type FetchOptions struct {
 	// Self is this host's id.
 	Self      uint64
@@ -32,6 +33,8 @@ type FetchOptions struct {
 	NewCensus func() Census
 	// BytesPerSecond bounds what all fetches take and copy together.
 	BytesPerSecond int64
+	// MergeBytes bounds a difference that is left for one batch, which takes that much memory. Defaults to 64 MiB.
+	MergeBytes uint64
 	// Call carries a request to another host's Source.Serve, and each part of the reply to receive.
 	Call func(ctx context.Context, host uint64, request []byte, receive func(part []byte) error) error
 	// OnFault hears of a source that is left out, and OnReuse of bytes that did not have to move.
@@ -73,7 +76,7 @@ type Fetcher struct {
 
 // NewFetcher returns a Fetcher, which has nothing to close.
 func NewFetcher(opts FetchOptions) *Fetcher {
-	return &Fetcher{opts, newPacer(opts.BytesPerSecond), maxMergeBytes}
+	return &Fetcher{opts, newPacer(opts.BytesPerSecond), cmp.Or(opts.MergeBytes, maxMergeBytes)}
 }
 
 // fetch is one call of Fetch.

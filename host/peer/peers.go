@@ -147,6 +147,8 @@ type Config struct {
 	// ConfirmedMs, if set, returns the Unix time that a majority has last confirmed, moved on by boot time; 0 if none
 	// has.
 	ConfirmedMs func() int64
+	// LowMemory, if set, says whether this host is near its memory limit.
+	LowMemory func() bool
 	// FormatLevel is the highest format level of shards that this host applies.
 	FormatLevel uint32
 	Wall        func() time.Time

@@ -33,6 +33,7 @@ type other struct {
 	shards    map[uint64]ShardReport
 	catalog   uint64 // version
 	low       bool   // its disk is nearly full
+	lowMemory bool   // it is near its memory limit
 	skewed    bool   // it does not take up its wall clock
 	level     uint32 // of the catalog's commands that it understands
 	format    uint32 // the highest format level of shards that it applies
@@ -127,6 +128,18 @@ func (p *Peers) LowSpace(hostID uint64) bool {
 	defer p.mu.Unlock()
 	o, ok := p.others[hostID]
 	return ok && o.low && o.alive(p.cfg.Silence)
+}
+
+// LowMemory returns the hosts that are heard of, and have told that they are near their memory limit.
+func (p *Peers) LowMemory() (hosts []uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, o := range p.others {
+		if o.lowMemory && o.alive(p.cfg.Silence) {
+			hosts = append(hosts, id)
+		}
+	}
+	return hosts
 }
 
 // SpareBytes returns the room that a host has for whole states, as the host last reported. told is false if the host
@@ -300,6 +313,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 		p.lineage().Follow(r.HostId, nil)
 	}
 	o.heard, o.catalog, o.low, o.skewed = time.Now(), r.CatalogVersion, r.LowSpace, r.ClockRefused
+	o.lowMemory = r.LowMemory
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
@@ -354,6 +368,7 @@ func (p *Peers) reportLoop() {
 			}
 			p.addStandings(about)
 			p.addCatchUp(about)
+			about.LowMemory = p.cfg.LowMemory != nil && p.cfg.LowMemory()
 			if p.cfg.SpareBytes != nil {
 				about.SpareBytes = new(p.cfg.SpareBytes())
 			}

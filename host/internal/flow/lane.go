@@ -144,6 +144,8 @@ func (l *lane) sort(batch raftpb.MessageBatch) (small bool, err error) {
 		case m.Type == raftpb.Replicate && s.opts.IsFull(m.ShardID, m.To):
 			s.offerLocked(l, m, now)
 		case s.needlessLocked(m, now):
+		case m.Type == raftpb.Replicate && hasPlaceholder(m):
+			// This host's catalog does not know the follower yet. The engine offers the entries again.
 		case m.Type != raftpb.Propose:
 			l.urgent = append(l.urgent, *m)
 		case l.proposalBytes < maxProposalBytes:

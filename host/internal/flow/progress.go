@@ -71,18 +71,19 @@ type progress struct {
 // follower has everything, so no timer is needed.
 func (p *progress) offer(m *raftpb.Message, now time.Time, probeEvery time.Duration) {
 	p.offered, p.commit = position{m.LogIndex, m.LogTerm}, max(p.commit, m.Commit)
-	p.extendTail(m)
+	p.extendTail(sendable(m))
 	upToDate := p.phase == streaming && p.sent.index >= p.last()
 	p.due = p.due || p.phase == searching || upToDate || now.Sub(p.sentAt) >= probeEvery
 }
 
-// extendTail keeps the entries of m that are still needed. Entries of tail are never overwritten: messages share them.
-func (p *progress) extendTail(m *raftpb.Message) {
-	if m.LogIndex < p.base.index || m.LogIndex > p.tailEnd() || len(p.tail) == 0 {
-		p.base, p.tail = p.offered, nil
+// extendTail keeps the offered entries that are still needed. Entries of tail are never overwritten: messages share
+// them.
+func (p *progress) extendTail(after position, entries []raftpb.Entry) {
+	if after.index < p.base.index || after.index > p.tailEnd() || len(p.tail) == 0 {
+		p.base, p.tail = after, nil
 	}
-	if known := p.tailEnd() - m.LogIndex; known < uint64(len(m.Entries)) {
-		p.tail = append(p.tail, m.Entries[known:]...)
+	if known := p.tailEnd() - after.index; known < uint64(len(entries)) {
+		p.tail = append(p.tail, entries[known:]...)
 	}
 	p.trimTail()
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -69,6 +70,13 @@ func (w *world) replicate() raftpb.Message {
 	m := raftpb.Message{
 		Type: raftpb.Replicate, ShardID: testShard, From: leaderID, To: followerID, Term: testTerm, Commit: w.commit,
 		LogIndex: w.next - 1, LogTerm: w.log[w.next-1].Term, Entries: w.log[w.next:min(w.next+8, w.last()+1)],
+	}
+	// The engine reads all but its newest committed entries from the log, which leaves their bodies out.
+	m.Entries = slices.Clone(m.Entries)
+	for i := range m.Entries {
+		if m.Entries[i].Index+2 <= w.commit {
+			Omit(&m.Entries[i])
+		}
 	}
 	w.next += uint64(len(m.Entries))
 	return m
@@ -143,6 +151,19 @@ func TestWindowBoundsWhatIsUnacknowledged(t *testing.T) {
 	w.heartbeats(15)
 	require.Equal(t, w.last(), w.match)
 	require.Equal(t, sizeOf(w.log[1:]), w.sentBytes, "every entry is sent once")
+}
+
+func TestPlaceholdersNeverReachAnUnknownReplica(t *testing.T) {
+	w := newWorld(t, 10, 100)
+	w.next = 1
+	m := w.replicate()
+	m.To = witnessID // The engine has not made metadata of the entries, so the replica is no witness.
+	w.offer(m)
+	require.Empty(t, w.urgent)
+
+	m.Entries = []raftpb.Entry{{Type: raftpb.MetadataEntry, Index: 1, Term: 1}}
+	w.offer(m)
+	require.Len(t, w.urgent, 1)
 }
 
 func TestLostPieceCostsOneWindow(t *testing.T) {

@@ -648,7 +648,9 @@ type ReportRequest struct {
 	// The host's repair_after; 0: it has none.
 	RepairAfterMs uint64 `protobuf:"varint,22,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
 	// Older versions do not say, and relay nothing.
-	Progress      *Progress `protobuf:"bytes,23,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *Progress `protobuf:"bytes,23,opt,name=progress,proto3" json:"progress,omitempty"`
+	// The host is near its memory limit. Older versions do not say.
+	LowMemory     bool `protobuf:"varint,24,opt,name=low_memory,json=lowMemory,proto3" json:"low_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -835,6 +837,13 @@ func (x *ReportRequest) GetProgress() *Progress {
 		return x.Progress
 	}
 	return nil
+}
+
+func (x *ReportRequest) GetLowMemory() bool {
+	if x != nil {
+		return x.LowMemory
+	}
+	return false
 }
 
 // Progress is how the reporting host's disk, engine and links get on.
@@ -2643,7 +2652,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xbd\a\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xdc\a\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -2669,7 +2678,9 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\ahearing\x18\x14 \x01(\v2\x16.tierq.peer.v1.HearingR\ahearing\x12+\n" +
 	"\x04cold\x18\x15 \x01(\v2\x17.tierq.peer.v1.ColdPageR\x04cold\x12&\n" +
 	"\x0frepair_after_ms\x18\x16 \x01(\x04R\rrepairAfterMs\x123\n" +
-	"\bprogress\x18\x17 \x01(\v2\x17.tierq.peer.v1.ProgressR\bprogressB\x0e\n" +
+	"\bprogress\x18\x17 \x01(\v2\x17.tierq.peer.v1.ProgressR\bprogress\x12\x1d\n" +
+	"\n" +
+	"low_memory\x18\x18 \x01(\bR\tlowMemoryB\x0e\n" +
 	"\f_spare_bytes\"\xa6\x03\n" +
 	"\bProgress\x12 \n" +
 	"\fdisk_wait_ms\x18\x01 \x01(\rR\n" +

@@ -1,0 +1,54 @@
+package host
+
+import (
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+const (
+	// A host is busy if its log has taken busyBytes in the last two to three seconds.
+	busyBytes = 8 << 20
+	// updateBytes is what each save of a replica counts as beside its entries, so many small commands are load too.
+	updateBytes = 4 << 10
+)
+
+// writeLoad sums what the engine has saved in each of the last seconds. The zero value is ready, and safe for
+// concurrent use.
+type writeLoad struct {
+	mu     sync.Mutex
+	second int64  // of uptime, which bytes[0] counts
+	bytes  [3]int // newest first
+}
+
+// add takes a save of the engine, which has so many bytes of commands.
+func (l *writeLoad) add(now time.Duration, updates []raftpb.Update, bytes int) {
+	for i := range updates {
+		if len(updates[i].EntriesToSave) > 0 {
+			bytes += updateBytes
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.advanceLocked(now)
+	l.bytes[0] += bytes
+}
+
+func (l *writeLoad) isHigh(now time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.advanceLocked(now)
+	return l.bytes[0]+l.bytes[1]+l.bytes[2] >= busyBytes
+}
+
+func (l *writeLoad) advanceLocked(now time.Duration) {
+	second := int64(now / time.Second)
+	for range min(second-l.second, int64(len(l.bytes))) {
+		l.bytes = [3]int{0, l.bytes[0], l.bytes[1]}
+	}
+	l.second = max(l.second, second)
+}
+
+// Busy says whether this host has lately written so much that its load may explain a late commit.
+func (h *RaftHost) Busy() bool { return h.engine.steps.load.isHigh(h.tasks.Uptime()) }

@@ -1,0 +1,111 @@
+package host
+
+import (
+	"bytes"
+	"sync/atomic"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/flow"
+)
+
+// The engine reads the log for each of its replicas in one pass, and keeps all that it has read until the pass ends.
+// Most of those bodies are never used. The engine's two limits differ by a byte, so a read shows what it is for.
+const (
+	// offerBytes is the most that the engine reads at once for a follower that lags. A larger entry goes alone.
+	offerBytes = applyBytes + 1
+	// applyBytes is the same for entries on their way to the state machine.
+	applyBytes = 4 << 20
+
+	// After passOfferBytes in one pass, each further offer reads only shortOfferBytes. A long pass would delay the
+	// heartbeats of all shards.
+	passOfferBytes  = 32 << 20
+	shortOfferBytes = 64 << 10
+)
+
+// bodilessLog leaves out of the engine's reads the bodies that nobody needs, so those reads take no memory for each
+// partition.
+type bodilessLog struct {
+	raftio.ILogDB
+	// committed returns the commit index that the log has for a replica, or 0.
+	committed func(shard, replica uint64) uint64
+	// opened returns the index that a replica's state had when the engine opened it, or 0.
+	opened func(shard, replica uint64) uint64
+
+	offered atomic.Uint64 // bytes that were read for followers since the last save, which ends each pass
+}
+
+// SaveRaftState implements raftio.ILogDB.
+func (l *bodilessLog) SaveRaftState(updates []raftpb.Update, worker uint64) error {
+	l.offered.Store(0)
+	return l.ILogDB.SaveRaftState(updates, worker)
+}
+
+// IterateEntries implements raftio.ILogDB. The returned size includes the bodies that are left out.
+func (l *bodilessLog) IterateEntries(into []raftpb.Entry, size, shard, replica, low, high, maxSize uint64,
+) ([]raftpb.Entry, uint64, error) {
+	if maxSize == offerBytes && shard != catalog.ShardID {
+		return l.readOffer(into, size, shard, replica, low, high)
+	}
+	entries, size, err := l.ILogDB.IterateEntries(into, size, shard, replica, low, high, maxSize)
+	if err == nil && maxSize == applyBytes {
+		// The engine replays the log from its last snapshot, and skips what the state had at its opening.
+		dropBodies(entries, l.opened(shard, replica), func(e *raftpb.Entry) { e.Cmd = nil })
+	}
+	return entries, size, err
+}
+
+// readOffer reads entries for a follower. A full follower gets committed entries from flow's own reads, and a witness
+// gets no bodies at all.
+func (l *bodilessLog) readOffer(into []raftpb.Entry, size, shard, replica, low, high uint64,
+) ([]raftpb.Entry, uint64, error) {
+	limit := uint64(offerBytes)
+	if l.offered.Load() > passOfferBytes {
+		limit = shortOfferBytes
+	}
+	entries, size, err := l.ILogDB.IterateEntries(into, size, shard, replica, low, high, limit)
+	if err != nil {
+		return nil, 0, err
+	}
+	l.offered.Add(size)
+	dropBodies(entries, l.committed(shard, replica), flow.Omit)
+	if size > limit {
+		size = max(size, offerBytes+1) // The engine would take a short result below its own limit for a gap.
+	}
+	return entries, size, nil
+}
+
+// dropBodies applies drop to the entries up to an index. A change of membership keeps a copy of its body, because the
+// original would keep its whole record in memory.
+func dropBodies(entries []raftpb.Entry, upTo uint64, drop func(*raftpb.Entry)) {
+	for i := 0; i < len(entries) && entries[i].Index <= upTo; i++ {
+		if e := &entries[i]; e.IsConfigChange() {
+			e.Cmd = bytes.Clone(e.Cmd)
+		} else if len(e.Cmd) > 0 {
+			drop(e)
+		}
+	}
+}
+
+// withoutBodies wraps the log that the engine reads.
+func (e *engine) withoutBodies(log raftio.ILogDB) raftio.ILogDB {
+	return &bodilessLog{
+		ILogDB: log,
+		committed: func(shard, replica uint64) uint64 {
+			own := e.raftLog.Load()
+			if own == nil { // A stock log does not say.
+				return 0
+			}
+			marks, _ := own.Marks(shard, replica)
+			return marks.Commit
+		},
+		opened: func(shard, replica uint64) uint64 {
+			if v, ok := e.replicas.Load(shard); ok && uint64(v.(*running).id) == replica {
+				return v.(*running).opened.Load()
+			}
+			return 0
+		},
+	}
+}
