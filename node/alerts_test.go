@@ -33,6 +33,7 @@ func testAlerts(f *adminFleet) {
 		"tierq_issuer_up":                  {"issuer", "audience"},
 		"tierq_trail_wait_seconds":         nil,
 		"tierq_backup_age_seconds":         nil, // not in a development fleet
+		"tierq_memory_low":                 nil, // not in an embedded host
 		"tierq_trail_lost_total":           nil,
 	}
 	for _, n := range f.d.Nodes {

@@ -109,8 +109,13 @@ type Config struct {
 	// MaxLogBytes bounds the entries in the host's Raft log. Defaults to an eighth of the data directory's disk, at
 	// most 2 GiB. Must be at least 4 MiB.
 	MaxLogBytes uint64 `yaml:"max_log_bytes"`
+	// MemoryBytes is the memory that the host may use, from which it sizes its caches and budgets. Run defaults to the
+	// least of GOMEMLIMIT, the cgroup's limit and the machine's memory, and also keeps the whole process within the
+	// figure. Open defaults to the largest sizes, and changes nothing of the process. Must be in [128 MiB, 1 PiB].
+	MemoryBytes uint64 `yaml:"memory_bytes,omitempty"`
 	// RequestBudgetBytes bounds the requests that the API holds at once; one tenant gets a quarter. Forwarded calls and
-	// answers each have as much again. Defaults to 256 MiB. Must be in [64 MiB, 1 TiB].
+	// answers each have as much again. Defaults to 1/32 of the host's memory, at most 256 MiB, of which one tenant gets
+	// up to 64 MiB. Must be in [64 MiB, 1 TiB].
 	RequestBudgetBytes int `yaml:"request_budget_bytes"`
 	// Bounds limit the leases, streams and groups of all tenants together.
 	Bounds Bounds `yaml:"bounds"`
@@ -142,6 +147,8 @@ type Config struct {
 	doubts []string // what is ambiguous in the file
 
 	dev bool // the host is one of `tierq dev` or of nodetest
+
+	memory processMemory // set by Run
 
 	wall func() time.Time // nil: the machine's; a test's
 
@@ -199,6 +206,9 @@ func (c *Config) problems() []error {
 		bad("profile: %q: use default or many-shards", c.Profile)
 	}
 	if err := validateRequestBudget(c.RequestBudgetBytes); err != nil {
+		bad("%w", err)
+	}
+	if err := validateMemory(c.MemoryBytes); err != nil {
 		bad("%w", err)
 	}
 	if c.MaxLogBytes != 0 && c.MaxLogBytes < host.LeastLogBytes {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/node/yamlfile"
 )
 
@@ -26,7 +27,9 @@ func CheckConfig(path string) (*Config, []yamlfile.Finding, error) {
 	if f.refused() {
 		return nil, f.Findings, nil
 	}
-	for _, warning := range f.cfg.valueWarnings() {
+	onThisMachine := f.cfg
+	onThisMachine.memory.limit = memory.Find(f.cfg.MemoryBytes)
+	for _, warning := range onThisMachine.valueWarnings() {
 		f.noteText(yamlfile.Ambiguous, warning)
 	}
 	f.checkData()

@@ -24,7 +24,8 @@ const expiryNotice = 14 * 24 * time.Hour
 
 // valueWarnings are the rules that need no other file.
 func (c *Config) valueWarnings() []string {
-	return slices.Concat(c.addressWarnings(), c.loopbackWarnings(), c.securityWarnings(), c.Auth.ruleWarnings())
+	return slices.Concat(c.addressWarnings(), c.loopbackWarnings(), c.securityWarnings(), c.Auth.ruleWarnings(),
+		c.memoryWarnings())
 }
 
 func (c *Config) securityWarnings() (warnings []string) {

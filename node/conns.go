@@ -114,6 +114,20 @@ func (g *connGate) changed(c net.Conn, state http.ConnState) {
 	}
 }
 
+// connBytes is about the memory of an idle connection with TLS.
+const connBytes = 64 << 10
+
+// shedConns ends each connection after its request, while the host is low on memory and connections take more than a
+// sixteenth of its limit. The request itself is served, so acks and health checks go on.
+func shedConns(next http.Handler, m processMemory) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if m.gauge.IsLow() && uint64(processFiles.Usage().Clients)*connBytes > m.limit.Bytes/16 {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
 // connMetrics registers the series about connections and returns the counter of refused ones.
 func connMetrics(reg prometheus.Registerer) prometheus.Counter {
 	refused := prometheus.NewCounter(prometheus.CounterOpts{

@@ -52,7 +52,8 @@ func newExchange(n *Node) *exchange {
 func (x *exchange) fetcher() host.Fetcher {
 	return storeFetcher{swarm.NewFetcher(swarm.FetchOptions{
 		Self: x.n.id, Schema: fetchSchema, NewCensus: newCensus, BytesPerSecond: x.n.cfg.CatchUp.rate(),
-		Call: x.call, OnFault: x.leftOut, OnReuse: func(bytes uint64) { x.reused.Add(float64(bytes)) },
+		MergeBytes: uint64(x.n.plan.Merge),
+		Call:       x.call, OnFault: x.leftOut, OnReuse: func(bytes uint64) { x.reused.Add(float64(bytes)) },
 	})}
 }
 

@@ -8,6 +8,8 @@ import (
 	runtimemetrics "runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/tierq/tierq/node/internal/memory"
 )
 
 // garbageBytes is the garbage that a host lets pile up, unless that is more than its live heap and floor, or less
@@ -22,20 +24,24 @@ const floorBytes = 48 << 20
 // replica, and each collection walks the whole catalog.
 const coldGarbageBytes = 256 << 20
 
+// floorFrom is the memory limit from which a host has that floor. The floor counts against the runtime's soft limit.
+const floorFrom = 1 << 30
+
 // limitGarbage lowers GOGC from 100 to 50 as the live heap grows, until stop is called. A large message is copied
 // about ten times on its way to the disks, and Go's default would double that peak. A GOGC in the environment holds.
-func limitGarbage(p Profile, role Role, cools func() bool) (stop func()) {
+// untouched is the size of the floor.
+func limitGarbage(p Profile, role Role, limit memory.Limit, cools func() bool) (stop func(), untouched uint64) {
 	if _, set := os.LookupEnv("GOGC"); set || p == ProfileManyShards {
-		return func() {}
+		return func() {}, 0
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	var floor []byte
-	if role != RoleWitness {
+	if role != RoleWitness && (limit.Bytes == 0 || limit.Bytes >= floorFrom) {
 		floor = make([]byte, floorBytes)
 	}
 	following.Go(func() { followHeap(ctx, uint64(len(floor)), cools); runtime.KeepAlive(floor) })
-	return func() { cancel(); following.Wait() }
+	return func() { cancel(); following.Wait() }, uint64(len(floor))
 }
 
 func followHeap(ctx context.Context, floor uint64, cools func() bool) {

@@ -30,6 +30,7 @@ import (
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/login"
+	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/node/internal/monitor"
 	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/openfiles"
@@ -62,6 +63,7 @@ type Node struct {
 
 	id       uint64
 	cfg      Config
+	plan     memory.Plan
 	log      *zap.Logger
 	raft     *host.RaftHost
 	metrics  *metrics
@@ -126,6 +128,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 		return nil, err
 	}
 	n := &Node{id: cfg.Host, cfg: cfg, events: event.NewRing(keptEvents), registry: prometheus.NewRegistry()}
+	n.plan = memory.PlanFor(cfg.memoryLimit())
 	n.events.Cap(trail.Event.String, keptEvents/10)
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -177,6 +180,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.probes.collector.Add("cold", prometheus.CollectorFunc(n.collectCold))
 	n.registry.MustRegister(buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth))
 	n.registry.MustRegister(prometheus.CollectorFunc(n.collectEnded))
+	n.registry.MustRegister(memoryCollector(cfg.memoryLimit(), cfg.memory.gauge, n.raft.ReplicationBytes))
 	n.watchCerts()
 	n.openAudit()
 	n.fetch.serve()
@@ -238,6 +242,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnCooled:         n.onCooled,
 		OnColdReport:     n.onColdReport,
 	}
+	c.Memory = hostMemory(n.plan, n.cfg.memory.gauge)
 	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
 	c.Single, c.NoSleep, c.RepairAfter = n.cfg.Single, n.cfg.NoSleep, n.cfg.RepairAfter
 	c.ColdAbove, c.ColdAfter, c.MaxRunning = n.cfg.coldAbove(), n.cfg.Cold.After, n.cfg.Cold.MaxRunning
@@ -301,6 +306,7 @@ func (n *Node) serve(ls Listeners) {
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")
 		backend.ensure, n.quotas.HasGroup = public.EnsureDefaultGroup, public.HasGroup
+		n.quotas.Memory = n.cfg.memory.gauge
 		n.access.Trail, n.recording = n.acts, n.acts.Start(publishBy(public))
 		mux := http.NewServeMux()
 		public.Mount(mux)
@@ -311,6 +317,7 @@ func (n *Node) serve(ls Listeners) {
 		n.apiAddr = ls.API.Addr()
 		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
 		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), api.Relays(guard(mux))))
+		intake.Bound(n.api, n.plan.StreamWindow)
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}
@@ -326,6 +333,7 @@ func (n *Node) serve(ls Listeners) {
 		n.logins.Mount(func() bool { return !n.health.Stopping() && serving() })
 		n.api.Handler = n.health.Front(serving, n.api.Handler)
 		n.lean = offerLean(n.api)
+		n.api.Handler = shedConns(n.api.Handler, n.cfg.memory)
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
@@ -361,7 +369,7 @@ func newServer(h http.Handler) *http.Server {
 	p.SetUnencryptedHTTP2(true)
 	s := &http.Server{Handler: h, Protocols: p, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096, SendPingTimeout: pingAfter, PingTimeout: pingTimeout}}
-	intake.Bound(s)
+	intake.Bound(s, 0)
 	return s
 }
 

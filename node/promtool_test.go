@@ -314,6 +314,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQGrowthStandsStill", series: `tierq_queue_growing_seconds`, perMinute: 60, absent: true},
 		{alert: "TierQScheduleStuck", series: `tierq_schedule_stuck`, bad: 1, absent: true},
 		{alert: "TierQInodesLow", series: `tierq_disk_free_inodes_ratio`, good: 1, absent: true},
+		{alert: "TierQMemoryLow", series: `tierq_memory_low`, bad: 1, absent: true},
 		{alert: "TierQIssuerDown", series: `tierq_issuer_up`, good: 1, absent: true},
 		{alert: "TierQTrailStalled", series: `tierq_trail_wait_seconds`, perMinute: 60, absent: true},
 		{alert: "TierQTrailStalled", series: `tierq_trail_lost_total`, bad: 1, absent: true},

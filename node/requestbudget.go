@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/memory"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // Bounds of Config.RequestBudgetBytes.
@@ -22,8 +24,19 @@ func validateRequestBudget(bytes int) error {
 // openGates returns the request budgets of the API and of forwarded calls. They are separate so that two hosts that
 // forward to each other never need what the other's callers hold.
 func (n *Node) openGates() (public, forwarded *intake.Gate) {
-	public = intake.NewGate(intake.Options{Bytes: n.cfg.RequestBudgetBytes})
-	forwarded = intake.NewGate(intake.Options{Bytes: n.cfg.RequestBudgetBytes, Peer: true})
+	o := intake.Options{Bytes: n.cfg.RequestBudgetBytes, StreamWindow: n.plan.StreamWindow}
+	if o.Bytes == 0 {
+		o.Bytes, o.TenantBytes = n.plan.Requests, n.plan.TenantRequests
+	}
+	o.RefusePublish = func() *code.Error {
+		if n.cfg.memory.gauge.IsLow() {
+			return memory.Refusal(n.id, "publishes")
+		}
+		return nil
+	}
+	public = intake.NewGate(o)
+	o.Peer = true
+	forwarded = intake.NewGate(o)
 	n.registry.MustRegister(public, forwarded)
 	return public, forwarded
 }

@@ -84,13 +84,14 @@ func runUnder(ctx, patience context.Context, cfg Config, log *zap.Logger, manage
 	collect(cfg.Profile)
 	var opened atomic.Pointer[Node]
 	cools := func() bool { return opened.Load() != nil && opened.Load().raft.Cold().On() }
-	defer limitGarbage(cfg.Profile, cfg.Self().Role, cools)()
+	defer cfg.manageMemory(cools, opened.Load)()
 	n, err := Open(cfg, Listeners{}, log)
 	if err != nil {
 		return err
 	}
 	opened.Store(n)
 	fields := []zap.Field{event.Is("host-serves"), zap.String("version", cfg.Version), zap.String("role", string(cfg.Self().Role)), zap.String("data", cfg.Data)}
+	fields = append(fields, zap.Stringer("memory", cfg.memory.limit))
 	if a := n.APIAddr(); a != nil {
 		fields = append(fields, zap.String("api", a.String()))
 	}

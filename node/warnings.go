@@ -24,7 +24,7 @@ const maxWarnings = 50
 // holds. A new kind needs a row in package doctor.
 func (n *Node) warnings() []*tierqv1.HostWarning {
 	all := slices.Concat(n.handshakeWarnings(), inodeWarnings(n.raft.DiskReading()), n.setup.list(),
-		trailWarnings(n.acts), issuerWarnings(n.issuers))
+		trailWarnings(n.acts), issuerWarnings(n.issuers), n.cfg.memory.warnings())
 	return all[:min(len(all), maxWarnings)]
 }
 

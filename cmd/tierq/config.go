@@ -57,6 +57,7 @@ func settingsOf(c *node.Config) *table {
 		{"host", c.Host}, {"role", self.Role}, {"domain", self.Domain}, {"data", data},
 		{"api", self.API}, {"raft", self.Raft}, {"peer", self.Peer},
 		{"listen.api", bound.API}, {"listen.raft", bound.Raft}, {"listen.peer", bound.Peer}, {"admin", c.Admin},
+		{"memory", c.DescribeMemory()},
 	}
 	return t
 }

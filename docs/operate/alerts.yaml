@@ -179,6 +179,12 @@ groups:
         annotations:
           summary: "Only {{ $value | humanizePercentage }} of the inodes on the data disk of {{ $labels.instance }} are free."
           runbook_url: docs/operate/runbook.md#rb-5
+      - alert: TierQMemoryLow
+        expr: avg_over_time(tierq_memory_low[5m]) > 0.1
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory limit, and refuses new work."
+          runbook_url: docs/operate/runbook.md#rb-15
       # This rule sees only writes that have ended. TierQHostStalled sees a write that hangs.
       - alert: TierQSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tierq_wal_fsync_seconds_bucket[5m]))) > 0.1 or histogram_quantile(0.99, sum by (instance, le) (rate(tierq_wal_write_seconds_bucket[5m]))) > 0.1

@@ -175,13 +175,15 @@ func (c *consumer) end() {
 // push hands out while the window has room, until the stream drains or ends.
 func (c *consumer) push(ctx context.Context) error {
 	empty := emptyAnswer(c.stream.RequestHeader())
-	for {
+	ctx = intake.WithAnswer(ctx, c.receive.Queue)
+	answer := intake.AnswerOf(ctx)
+	defer answer.Release()
+	for ; ; answer.Release() {
 		wait := c.answers.nextWait(ctx, pushWait)
 		if c.batches() {
 			c.awaitHalfWindow()
 		}
 		n, b, ok := c.awaitRoom()
-		intake.CallOf(ctx).AwaitReaders(ctx)
 		if !ok || ctx.Err() != nil {
 			return nil
 		}
@@ -261,7 +263,11 @@ func (c *consumer) next(ctx context.Context, r Receive) ([]*tierqv1.Message, err
 		c.warn(out.GetWarning())
 		return out.GetMessages(), err
 	}
-	ds, _, err := c.s.backend.Receive(ctx, r)
+	var ds []Delivery
+	err := withMemory(ctx, r, func(r Receive) (messages int, err error) {
+		ds, _, err = c.s.backend.Receive(ctx, r)
+		return len(ds), err
+	})
 	if err == nil && !c.warned {
 		c.warn(c.s.warning(ctx, r))
 	}
@@ -304,9 +310,9 @@ func (c *consumer) unseen() []string {
 }
 
 // pauses says whether a refusal is one that the next long poll may find over: the group is paused, or its consumers hold as much as
-// they may. Both come at the end of the wait.
+// they may, or its answers have no room. These come at the end of the wait.
 func pauses(err error) bool {
-	return code.Is(refusal.Of(err), code.ConsumerLimit, code.GroupPaused)
+	return code.Is(refusal.Of(err), code.ConsumerLimit, code.GroupPaused) || intake.IsNoRoom(err)
 }
 
 // awaitRoom waits until the window has room for a message; false when the stream ends or drains.

@@ -35,9 +35,11 @@ func (m gatedMux) Handle(pattern string, h http.Handler) {
 			http.NotFound(w, r)
 			return
 		}
-		m.server.gate.Serve(w, r, cmp.Or(TenantOf(r.Context()), "default"), p, h)
+		m.server.gate.Serve(w, r, intake.Caller{Tenant: chargedTenant(r.Context())}, p, h)
 	}))
 }
+
+func chargedTenant(ctx context.Context) string { return cmp.Or(TenantOf(ctx), "default") }
 
 // proceduresOf describes the procedures of the service at a path such as "/tierq.v1.QueueService/".
 func proceduresOf(path string) map[string]*intake.Procedure {
@@ -76,11 +78,10 @@ func readUnary(ctx context.Context, msg proto.Message) (*intake.Hold, error) {
 	}
 	switch msg.(type) {
 	case *tierqv1.ReceiveRequest: // A long poll holds nothing while it waits.
-		err = hold.ReserveAnswer(ctx, 0)
 		hold.Release()
 	case *tierqv1.BrowseRequest, *tierqv1.ListDeadLettersRequest, *tierqv1.ListDelayedRequest,
 		*tierqv1.ClaimIdleRequest:
-		err = hold.ReserveAnswer(ctx, intake.PageBytes)
+		err = intake.ReservePage(ctx, msg.(interface{ GetQueue() string }).GetQueue())
 	}
 	if err == nil && ctx.Err() != nil {
 		err = &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}

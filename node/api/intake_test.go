@@ -52,7 +52,7 @@ func withPipedHost(t *testing.T, peer bool, test func(*testing.T, *pipedHost)) {
 		s := &http.Server{Handler: NamedTenant(mux), Protocols: new(http.Protocols), HTTP2: new(http.HTTP2Config)}
 		s.Protocols.SetHTTP1(true)
 		s.Protocols.SetUnencryptedHTTP2(true)
-		intake.Bound(s)
+		intake.Bound(s, 0)
 		gate := intake.NewGate(intake.Options{Bytes: pipedBudget, Peer: peer})
 		h.registry.MustRegister(gate)
 		server := NewServer(Options{Backend: h, Gate: gate})
@@ -177,6 +177,21 @@ func TestTenantAtItsShareIsRefusedAndHoldsUpNobody(t *testing.T) {
 				require.Equal(t, cap(refusals), h.metric("tierq_request_refusals_total"))
 			})
 		}
+	}
+}
+
+func TestFloodOfOneQueueLeavesRoomForAnother(t *testing.T) {
+	for _, d := range dialects[:4] {
+		withPipedHost(t, false, func(t *testing.T, h *pipedHost) {
+			for range 20 { // each on a connection of its own
+				h.running.Go(func() { _ = publishVia(h.client("a", false), pipedURL, publishOf("held", 1<<20)) })
+			}
+			synctest.Wait()
+			began := time.Now()
+			require.EqualValues(t, 5, h.stored.Load())
+			require.NoError(t, publishVia(h.client("a", true), pipedURL, publishOf("q", 1<<20), d))
+			require.Zero(t, time.Since(began))
+		})
 	}
 }
 
@@ -323,7 +338,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		}
 		require.InDelta(t, 12<<20, h.metric("tierq_request_bytes"), 1<<20, "six of the pushes are not even built")
 		poll := func(c connect.HTTPClient) error {
-			request := connect.NewRequest(&tierqv1.ReceiveRequest{Queue: "full"})
+			request := connect.NewRequest(&tierqv1.ReceiveRequest{Queue: "full", WaitMs: new(uint32)})
 			_, err := tierqv1connect.NewGroupServiceClient(c, pipedURL).Receive(t.Context(), request)
 			return err
 		}

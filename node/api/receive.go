@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
@@ -23,6 +24,7 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 	if err != nil {
 		return nil, err
 	}
+	ctx = intake.WithAnswer(ctx, r.Queue)
 	size := emptyAnswer(req.Header())
 	r.MaxBytes = min(r.MaxBytes, size.payloadRoom(r.Max))
 	if !s.forwards(req.Msg.GetForward()) {
@@ -40,6 +42,36 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 
 // receiveHere receives from the partitions whose home is this host.
 func (s groupService) receiveHere(ctx context.Context, r Receive, size answerSize) (*tierqv1.ReceiveResponse, error) {
+	var out *tierqv1.ReceiveResponse
+	err := withMemory(ctx, r, func(r Receive) (messages int, err error) {
+		out, err = s.tryHere(ctx, r, size)
+		return len(out.GetMessages()), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// withMemory runs a receive once its queue's unread answers leave room, and again if a message was ready that did not
+// fit.
+func withMemory(ctx context.Context, r Receive, receive func(Receive) (messages int, err error)) error {
+	answer := intake.AnswerOf(ctx)
+	end := time.Now().Add(r.Wait)
+	for waits := answer.IsShort(); ; waits = true {
+		if waits {
+			if err := answer.Await(ctx, end); err != nil {
+				return err
+			}
+			r.Wait = max(time.Until(end), 0)
+		}
+		if messages, err := receive(r); messages > 0 || !answer.Lacks() {
+			return err
+		}
+	}
+}
+
+func (s groupService) tryHere(ctx context.Context, r Receive, size answerSize) (*tierqv1.ReceiveResponse, error) {
 	ds, epoch, err := s.backend.Receive(ctx, r)
 	if n := placeOf(err).Partitions; n > 0 {
 		out, err := s.receiveAny(ctx, r, uint32(n), size)
@@ -141,6 +173,8 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}
 	a.lookAround(ctx, s.turn(ctx, r.Queue, int(n)), n)
 	switch {
+	case intake.AnswerOf(ctx).Lacks():
+		return a.out, nil
 	case len(a.out.Messages) == 0 && a.overQuota != nil:
 		return nil, a.overQuota
 	case len(a.out.Messages) == 0 && a.unreadable != nil && r.Wait == 0:
@@ -231,7 +265,7 @@ func (a *anyReceive) lookAround(ctx context.Context, first, n uint32) {
 	defer stop()
 	var looks sync.WaitGroup
 	var allBegun atomic.Bool
-	for i := uint32(0); i < n && a.got() < a.r.Max; i++ {
+	for i := uint32(0); i < n && a.got() < a.r.Max && !intake.AnswerOf(ctx).Lacks(); i++ {
 		done := make(chan struct{})
 		looks.Go(func() {
 			defer close(done)
@@ -360,6 +394,9 @@ func (a *anyReceive) wait(ctx context.Context) error {
 				})
 			}
 			if len(ds) == 0 {
+				if intake.AnswerOf(ctx).Lacks() {
+					stop()
+				}
 				return
 			}
 			rest := protoMessages(ds, &p)

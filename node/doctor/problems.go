@@ -34,6 +34,7 @@ const (
 	issuerKeysMissing
 	issuerKeysUnusable
 	auditLogStalled
+	memoryLow
 	hostSilent
 	hostUnheard
 	hostUnjoined
@@ -442,6 +443,13 @@ var problems = [problemCount]description{
 		many: "{n} hosts cannot write the audit log",
 		remedy: "The records wait in memory, so do not restart the host. Fix the audit log's queue with the token of " +
 			"`auth.operator_token_file`; see RB-22 of the runbook.",
+	},
+	memoryLow: {
+		check: "memory", result: Fail,
+		one:  "{it} is near its memory limit, and refuses new work",
+		many: "{n} hosts are near their memory limit, and refuse new work",
+		remedy: "Consumers go on. Give the host more memory, or look in `tierq tenant list` for leaked streams and " +
+			"unused groups; see RB-15 of the runbook.",
 	},
 	configDoubtful: {
 		check: "config", result: Warn,

@@ -18,6 +18,7 @@ const (
 	WarningIssuerStale         = "issuer-stale"
 	WarningIssuerUnusable      = "issuer-unusable"
 	WarningAuditLog            = "audit-log-stalled"
+	WarningMemoryLow           = "memory-low"
 )
 
 var warningProblems = map[string]problem{
@@ -30,6 +31,7 @@ var warningProblems = map[string]problem{
 	WarningIssuerStale:         issuerKeysStale,
 	WarningIssuerUnusable:      issuerKeysUnusable,
 	WarningAuditLog:            auditLogStalled,
+	WarningMemoryLow:           memoryLow,
 }
 
 // Warnings takes what a host has found wrong with its own setup. Call it after Fleet, and before the checks of queues.

@@ -107,6 +107,17 @@ type ReceiveRequest struct {
 	// Conclusive makes an empty answer mean that nothing is ready. Without a Wait the receive waits out a new home's
 	// start, and it is refused with Unavailable if it ends before the home could hand out what it has.
 	Conclusive bool
+	// Memory, if not nil, is charged for each message before the message is leased.
+	Memory ReceiveMemory
+}
+
+// ReceiveMemory is the memory of a receive's answer. Its methods must not block, or call the keeper.
+type ReceiveMemory interface {
+	// Charge reports whether the answer has room for a message of so many bytes. Without room the receive ends at once,
+	// with the messages that it has. It has none if first is set.
+	Charge(bytes int, first bool) bool
+	// Idle says that the receive has no message, and begins to wait.
+	Idle()
 }
 
 // Delivery is one message under one lease.

@@ -364,6 +364,10 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 		if why == standby {
 			return false, g.led.vacantAt(now)
 		}
+		if why == noMemory { // The caller waits for memory, and the message stays ready for the next receive.
+			w.finish(nil, nil)
+			return true, never
+		}
 		return false, never
 	}
 	if g.orderIsOutdated() {

@@ -15,7 +15,8 @@ type take struct {
 	strict        bool // of a claim: maxBytes holds for the first message too
 	keepTurn      bool
 	onePerKey     bool
-	maxPerKey     int // 0: no bound
+	maxPerKey     int           // 0: no bound
+	memory        ReceiveMemory // may be nil
 }
 
 // hindrance says why a receive that got nothing got nothing.
@@ -35,6 +36,7 @@ const (
 	unreadable                   // a read of the state has failed
 	throttled                    // the group has no token, or is held
 	noToken                      // something is ready, but partition 0 has not granted a token
+	noMemory                     // something is ready, but the receive's answer has no room for it
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take
@@ -90,6 +92,10 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		if len(out) > before && bytes+size > t.maxBytes {
 			l.putBack(e)
 			break
+		}
+		if t.memory != nil && !t.memory.Charge(size, len(out) == before) {
+			l.putBack(e)
+			return out, noMemory, nil
 		}
 		bytes += size
 		out = append(out, l.lend(e, m, t, now, stamp))

@@ -126,7 +126,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient, conclusive: req.Conclusive,
 		take: take{
 			max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer,
-			keepTurn: req.KeepTurn, onePerKey: req.OnePerKey, maxPerKey: req.MaxPerKey,
+			keepTurn: req.KeepTurn, onePerKey: req.OnePerKey, maxPerKey: req.MaxPerKey, memory: req.Memory,
 		},
 	}
 	if w.take.maxBytes == 0 {
@@ -136,6 +136,9 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 		return nil, err
 	}
 	if w.ch != nil {
+		if req.Memory != nil {
+			req.Memory.Idle()
+		}
 		g.park(w, req.Wait)
 	}
 	g.awaitBuried(w)

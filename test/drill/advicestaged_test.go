@@ -193,6 +193,7 @@ func adviseOnRareFindingsOfHosts(a *advising) {
 	} {
 		a.looks(ownFile.Replace(a.staged(stage)), key+": config check")
 	}
+	a.looks(a.staged(warningOf(doctor.WarningMemoryLow)), "memoryLow: tenant list")
 	a.looks(a.staged(warningOf("of a later version")), "unknownWarning: doctor")
 	a.followsInitAdvice()
 	a.looks(a.do("tierq errors"), "table.go table: doctor")

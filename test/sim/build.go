@@ -37,6 +37,11 @@ func build(ctx context.Context, o options) (*program, error) {
 		return nil, err
 	}
 	p := &program{options: o, root: filepath.Dir(env.GOMOD), path: filepath.Join(o.dir, "scenario")}
+	// All hosts share this process, so none may tune or watch its memory. They still size themselves by their key.
+	embedded := overlay.Edit{File: "node/run.go", Old: "defer cfg.manageMemory(cools, opened.Load)()", New: "_ = cools"}
+	if err := files.Apply(p.root, []overlay.Edit{embedded}); err != nil {
+		return nil, err
+	}
 	if o.plants || o.plant != "" {
 		if err := addPlants(files, p.root); err != nil {
 			return nil, err

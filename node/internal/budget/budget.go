@@ -1,4 +1,5 @@
-// Package budget shares a number of bytes among tenants. It only counts; the callers allocate.
+// Package budget shares a number of bytes among tenants, and among the queues of each tenant. It only counts; the
+// callers allocate.
 package budget
 
 import (
@@ -11,178 +12,271 @@ import (
 	"time"
 )
 
-// Pool is a number of bytes that tenants take and return. Safe for concurrent use.
+// Key names an account. Queue is the name of a queue, or whatever else tells a tenant's callers apart.
+type Key struct{ Tenant, Queue string }
+
+// Pool is a number of bytes that accounts take and return. Safe for concurrent use.
 //
 // Invariants, as long as nobody calls Force:
-//  1. A tenant holds at most a share, which is a quarter of the pool.
-//  2. A tenant gets its floor, 1/64 of the pool, whatever the others hold. Only floors overdraw the pool.
-//  3. A tenant's waiters are served in order. Among tenants, the one that holds least goes first.
-//  4. The waiters of a tenant occupy at most a share, and all waiters at most the pool's size beside the floors.
+//  1. New work fills three quarters of a tenant's share. The last quarter is for work that grows, and for quiet
+//     queues: those that hold nothing, or stay within 1/16 of the share.
+//  2. A queue holds at most a share. What it holds above three quarters does not count against quiet queues.
+//  3. A tenant gets its floor, 1/64 of the pool, whatever the others hold.
+//  4. A queue's waiters are served in order. The tenant that holds least goes first, and then its queue that does.
+//  5. A queue's waiters occupy at most a share, a tenant's two shares, and all waiters the pool beside the floors.
 type Pool struct {
 	size, share, floor int
 
-	mu       sync.Mutex
-	used     int
-	parked   int
-	accounts map[string]int // no zero values
-	lines    map[string]*line
+	mu      sync.Mutex
+	all     use
+	tenants map[string]use // no zero values
+	queues  map[Key]int    // no zero values
+	lines   map[Key]*line
+	joined  uint64 // waiters so far
+	served  uint64 // those that got their bytes
 }
 
-// line holds the waiters of one tenant. It is never empty.
+// use is the sum of several accounts.
+type use struct {
+	held   int
+	excess int // of held, what queues hold above three quarters of a share
+	parked int // the memory of their waiters
+}
+
+// line holds the waiters of one account. It is never empty.
 type line struct {
 	waiters list.List
 	parked  int
 }
 
+func (l *line) first() *waiter { return l.waiters.Front().Value.(*waiter) }
+
 type waiter struct {
 	bytes, parked int
+	number        uint64
 	served        bool
 	ready         chan struct{}
 }
 
-// NewPool returns a pool of size bytes.
-func NewPool(size int) *Pool {
-	return &Pool{size: size, share: size / 4, floor: size / 64, accounts: map[string]int{}, lines: map[string]*line{}}
+// NewPool returns a pool of size bytes, of which one tenant may take share.
+func NewPool(size, share int) *Pool {
+	return &Pool{
+		size: size, share: share, floor: size / 64,
+		tenants: map[string]use{}, queues: map[Key]int{}, lines: map[Key]*line{},
+	}
 }
 
-// Share is the most that one tenant can take.
+// Share is the most that one account can take.
 func (p *Pool) Share() int { return p.share }
 
+func (p *Pool) forNewWork() int { return p.share / 4 * 3 }
+func (p *Pool) queueFloor() int { return p.share / 16 }
+
 // TryTake takes bytes for new work if that needs no wait. bytes must not exceed Share.
-func (p *Pool) TryTake(tenant string, bytes int) bool {
+func (p *Pool) TryTake(key Key, bytes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lines[tenant] != nil || !p.shareAdmitsLocked(tenant, bytes) ||
-		!p.poolAdmitsLocked(tenant, bytes, p.outrankedLocked(tenant)) {
+	if p.lines[key] != nil || !p.admitsLocked(key, bytes, p.rivalsLocked(key)) {
 		return false
 	}
-	p.addLocked(tenant, bytes)
+	p.addLocked(key, bytes)
 	return true
 }
 
-// Take waits up to patience for bytes, and reports whether it got them. parked is the memory that the caller occupies
-// meanwhile. The caller must hold nothing of the pool, or waiters could wait for each other.
-func (p *Pool) Take(ctx context.Context, tenant string, bytes, parked int, patience time.Duration) bool {
+// Borrow is TryTake for work that belongs in another pool. It takes only room that nobody needs.
+func (p *Pool) Borrow(key Key, bytes int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.lines) > 0 || p.tenants[key.Tenant].held+bytes > p.forNewWork() || p.all.held+bytes > p.size {
+		return false
+	}
+	p.addLocked(key, bytes)
+	return true
+}
+
+// Patience says how long Take waits.
+type Patience struct {
+	// Stall ends the wait if no waiter of the pool is served for so long, and Total ends it in any case.
+	Stall, Total time.Duration
+}
+
+// Take waits for bytes, and reports whether it got them. parked is the memory that the caller occupies meanwhile. The
+// caller must hold nothing of the pool, or waiters could wait for each other.
+func (p *Pool) Take(ctx context.Context, key Key, bytes, parked int, patience Patience) bool {
 	w := &waiter{bytes: bytes, parked: parked, ready: make(chan struct{})}
-	place := p.join(tenant, w)
+	place, seen := p.join(key, w)
 	if place == nil {
 		return false
 	}
-	select {
-	case <-w.ready:
-		return true
-	case <-ctx.Done():
-	case <-time.After(patience):
+	for end := time.Now().Add(patience.Total); ; {
+		select {
+		case <-w.ready:
+			return true
+		case <-ctx.Done():
+		case <-time.After(min(patience.Stall, time.Until(end))):
+		}
+		p.mu.Lock()
+		goesOn := !w.served && p.served != seen && ctx.Err() == nil && time.Now().Before(end)
+		if seen = p.served; !goesOn && !w.served {
+			p.leaveLocked(key, place)
+			p.serveLocked()
+		}
+		served := w.served
+		p.mu.Unlock()
+		if !goesOn {
+			return served
+		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !w.served {
-		p.leaveLocked(tenant, place)
-		p.serveLocked()
-	}
-	return w.served
 }
 
 // Grow takes more bytes for work that has begun, ahead of any waiter, if they are free.
-func (p *Pool) Grow(tenant string, bytes int) bool {
+func (p *Pool) Grow(key Key, bytes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.accounts[tenant]+bytes > p.share || !p.poolAdmitsLocked(tenant, bytes, false) {
+	if p.tenants[key.Tenant].held+bytes > p.share || !p.poolAdmitsLocked(key, bytes, false) {
 		return false
 	}
-	p.addLocked(tenant, bytes)
+	p.addLocked(key, bytes)
 	return true
 }
 
 // Force counts memory that is in use already, even beyond the limits.
-func (p *Pool) Force(tenant string, bytes int) {
+func (p *Pool) Force(key Key, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.addLocked(tenant, bytes)
+	p.addLocked(key, bytes)
 }
 
 // Return gives bytes back.
-func (p *Pool) Return(tenant string, bytes int) {
+func (p *Pool) Return(key Key, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.addLocked(tenant, -bytes)
+	p.addLocked(key, -bytes)
 	p.serveLocked()
 }
 
-// Fits reports whether the limits leave the tenant bytes for new work. It ignores waiters.
-func (p *Pool) Fits(tenant string, bytes int) bool {
+// Free returns about how many bytes the limits leave an account for new work. It ignores waiters.
+func (p *Pool) Free(key Key) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.shareAdmitsLocked(tenant, bytes) && p.poolAdmitsLocked(tenant, bytes, false)
+	held := p.tenants[key.Tenant].held
+	inShare := max(p.forNewWork()-held, p.queueFloor()-p.queues[key])
+	return max(min(inShare, max(p.size-p.all.held+p.all.excess, p.floor-held)), 0)
 }
 
-// WithinFloor reports whether the tenant holds no more than it gets whatever the others do.
-func (p *Pool) WithinFloor(tenant string) bool {
+// IsShort reports whether an account holds more than its floors, while its tenant has less than 1/16 of a share left.
+func (p *Pool) IsShort(key Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.accounts[tenant] <= p.floor
+	held, wanted := p.tenants[key.Tenant].held, p.queueFloor()
+	return held > p.floor && (held+wanted > p.forNewWork() || p.all.held+wanted > p.size) &&
+		p.queues[key] > min(wanted, held/16)
 }
 
 // Usage returns the bytes of each tenant that holds any.
 func (p *Pool) Usage() map[string]int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return maps.Clone(p.accounts)
-}
-
-// shareAdmitsLocked keeps the last quarter of a share for Grow, so that work that has begun can end.
-func (p *Pool) shareAdmitsLocked(tenant string, bytes int) bool {
-	held := p.accounts[tenant]
-	return held == 0 || held+bytes <= p.share/4*3
-}
-
-func (p *Pool) poolAdmitsLocked(tenant string, bytes int, outranked bool) bool {
-	return p.accounts[tenant]+bytes <= p.floor || !outranked && p.used+bytes <= p.size
-}
-
-// outrankedLocked reports whether a tenant that holds no more than this one waits for the pool, not for its own share.
-func (p *Pool) outrankedLocked(tenant string) bool {
-	for other, l := range p.lines {
-		next := l.waiters.Front().Value.(*waiter)
-		if p.accounts[other] <= p.accounts[tenant] && p.shareAdmitsLocked(other, next.bytes) {
-			return true
+	usage := make(map[string]int, len(p.tenants))
+	for name, u := range p.tenants {
+		if u.held != 0 {
+			usage[name] = u.held
 		}
 	}
-	return false
+	return usage
 }
 
-func (p *Pool) addLocked(tenant string, bytes int) {
-	p.used += bytes
-	if held := p.accounts[tenant] + bytes; held != 0 {
-		p.accounts[tenant] = held
+// rivals says whether bytes are being saved up for a waiter that goes first: one of the same tenant, or of another.
+type rivals struct{ inTenant, inPool bool }
+
+func (p *Pool) admitsLocked(key Key, bytes int, r rivals) bool {
+	return p.shareAdmitsLocked(key, bytes, r.inTenant) && p.poolAdmitsLocked(key, bytes, r.inPool)
+}
+
+func (p *Pool) isQuietLocked(key Key, bytes int) bool {
+	held := p.queues[key]
+	return held == 0 || held+bytes <= p.queueFloor()
+}
+
+func (p *Pool) shareAdmitsLocked(key Key, bytes int, outranked bool) bool {
+	if outranked && p.queues[key]+bytes > p.queueFloor() {
+		return false
+	}
+	t := p.tenants[key.Tenant]
+	return t.held+bytes <= p.forNewWork() || p.isQuietLocked(key, bytes) && t.held-t.excess+bytes <= p.share
+}
+
+func (p *Pool) poolAdmitsLocked(key Key, bytes int, outranked bool) bool {
+	used := p.all.held
+	if p.isQuietLocked(key, bytes) {
+		used -= p.all.excess
+	}
+	return p.tenants[key.Tenant].held+bytes <= p.floor || !outranked && used+bytes <= p.size
+}
+
+// rivalsLocked looks for waiters that hold no more than an account does. Another tenant's waiter counts only if it
+// waits for the pool, and not for its own share.
+func (p *Pool) rivalsLocked(key Key) (r rivals) {
+	for other, l := range p.lines {
+		if other.Tenant == key.Tenant {
+			r.inTenant = r.inTenant || p.queues[other] <= p.queues[key]
+		} else if p.tenants[other.Tenant].held <= p.tenants[key.Tenant].held {
+			r.inPool = r.inPool || p.shareAdmitsLocked(other, l.first().bytes, false)
+		}
+	}
+	return r
+}
+
+func (p *Pool) addLocked(key Key, bytes int) {
+	was := p.queues[key]
+	if is := was + bytes; is != 0 {
+		p.queues[key] = is
 	} else {
-		delete(p.accounts, tenant)
+		delete(p.queues, key)
+	}
+	excess := max(was+bytes-p.forNewWork(), 0) - max(was-p.forNewWork(), 0)
+	p.countLocked(key.Tenant, use{held: bytes, excess: excess})
+}
+
+func (p *Pool) countLocked(tenant string, change use) {
+	plus := func(u use) use { return use{u.held + change.held, u.excess + change.excess, u.parked + change.parked} }
+	p.all = plus(p.all)
+	if u := plus(p.tenants[tenant]); u != (use{}) {
+		p.tenants[tenant] = u
+	} else {
+		delete(p.tenants, tenant)
 	}
 }
 
-// join puts w at the end of its tenant's line. It returns nil if the line is full.
-func (p *Pool) join(tenant string, w *waiter) *list.Element {
+// join puts w at the end of its account's line. place is nil if the line is full.
+func (p *Pool) join(key Key, w *waiter) (place *list.Element, served uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l := cmp.Or(p.lines[tenant], new(line))
-	if parked := l.parked + w.parked; parked > p.share || parked > p.floor && p.parked+w.parked > p.size {
-		return nil
+	l, most, all := p.lines[key], p.share, p.size
+	if l == nil { // A queue's first waiter has room beside those of the tenant's other queues.
+		l, most, all = new(line), 2*p.share, p.size+p.share
 	}
-	p.lines[tenant] = l
+	parked := p.tenants[key.Tenant].parked + w.parked
+	if l.parked+w.parked > p.share || parked > most || parked > p.floor && p.all.parked+w.parked > all {
+		return nil, 0
+	}
+	p.lines[key] = l
 	l.parked += w.parked
-	p.parked += w.parked
-	place := l.waiters.PushBack(w)
+	p.countLocked(key.Tenant, use{parked: w.parked})
+	p.joined++
+	w.number = p.joined
+	place = l.waiters.PushBack(w)
 	p.serveLocked()
-	return place
+	return place, p.served
 }
 
-func (p *Pool) leaveLocked(tenant string, place *list.Element) {
-	l := p.lines[tenant]
+func (p *Pool) leaveLocked(key Key, place *list.Element) {
+	l := p.lines[key]
 	w := l.waiters.Remove(place).(*waiter)
 	l.parked -= w.parked
-	p.parked -= w.parked
+	p.countLocked(key.Tenant, use{parked: -w.parked})
 	if l.waiters.Len() == 0 {
-		delete(p.lines, tenant)
+		delete(p.lines, key)
 	}
 }
 
@@ -192,23 +286,27 @@ func (p *Pool) serveLocked() {
 }
 
 func (p *Pool) serveOneLocked() bool {
-	byUse := func(a, b string) int { return cmp.Compare(p.accounts[a], p.accounts[b]) }
-	outranked := false
-	for _, tenant := range slices.SortedFunc(maps.Keys(p.lines), byUse) {
-		place := p.lines[tenant].waiters.Front()
-		w := place.Value.(*waiter)
-		if !p.shareAdmitsLocked(tenant, w.bytes) {
-			continue
+	byRank := func(a, b Key) int {
+		return cmp.Or(cmp.Compare(p.tenants[a.Tenant].held, p.tenants[b.Tenant].held), cmp.Compare(a.Tenant, b.Tenant),
+			cmp.Compare(p.queues[a], p.queues[b]), cmp.Compare(p.lines[a].first().number, p.lines[b].first().number))
+	}
+	var r rivals
+	tenant, waitsForPool := "", false
+	for _, key := range slices.SortedFunc(maps.Keys(p.lines), byRank) {
+		if key.Tenant != tenant {
+			tenant, r = key.Tenant, rivals{inPool: waitsForPool}
 		}
-		if !p.poolAdmitsLocked(tenant, w.bytes, outranked) {
-			outranked = true
-			continue
+		w := p.lines[key].first()
+		if p.admitsLocked(key, w.bytes, r) {
+			p.leaveLocked(key, p.lines[key].waiters.Front())
+			p.addLocked(key, w.bytes)
+			p.served++
+			w.served = true
+			close(w.ready)
+			return true
 		}
-		p.leaveLocked(tenant, place)
-		p.addLocked(tenant, w.bytes)
-		w.served = true
-		close(w.ready)
-		return true
+		waitsForPool = waitsForPool || p.shareAdmitsLocked(key, w.bytes, r.inTenant)
+		r.inTenant = true
 	}
 	return false
 }

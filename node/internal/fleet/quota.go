@@ -10,6 +10,7 @@ import (
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -26,6 +27,8 @@ type Quotas struct {
 	sums      sums
 	// HasGroup asks a partition on any host. The field is set before the API is served.
 	HasGroup func(ctx context.Context, queue string, partition uint32, group string) (bool, error)
+	// Memory makes the host refuse new streams and groups while it is low. It may be nil, and is set as HasGroup is.
+	Memory *memory.Gauge
 
 	mu       sync.Mutex
 	version  uint64              // of the catalog that accounts follows

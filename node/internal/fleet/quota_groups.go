@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -76,6 +77,10 @@ func (qs *Quotas) AdmitGroup(ctx context.Context, q catalog.Queue, p api.Partiti
 	reserve := func() (func(), error) {
 		need := hostGroups{}
 		for _, i := range lacking {
+			// A partition's first group is what drains that partition.
+			if low := qs.raft.LowMemory(shards[i]); low != 0 && qs.shardGroups(v, shards[i]) > 0 {
+				return nil, memory.Refusal(low, "new groups")
+			}
 			need.add(v, shards[i], 1)
 		}
 		return qs.reserveGroups(ctx, q.Tenant, key, need)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -20,6 +21,8 @@ const (
 	// streamRetry is the pause before a refused call asks for room again, streamPause that of an open stream.
 	streamRetry = time.Second
 	streamPause = 100 * time.Millisecond
+	// lowMemoryStreams is how many streams a tenant may have on a host that is low on memory.
+	lowMemoryStreams = 256
 )
 
 // seat is what one stream or receive takes of the stream quota.
@@ -57,12 +60,28 @@ func (qs *Quotas) resize(s *seat, size int, c code.Code) (refusal *code.Error) {
 		refusal = code.New(c, "the tenant may hold %d streams and waiting receives on each host, and this call "+
 			"counts as %d: close some, or raise the quota with %s", s.account.maxStreams, size, advice.RaiseQuota(
 			s.account.leases.Tenant, "max-streams", uint64(s.account.maxStreams), uint64(s.account.streams+more)))
+	case more > 0 && s.size == 0 && qs.mustShedLocked(s.account):
+		return memory.Refusal(qs.raft.HostID(), "further streams and waiting receives")
 	default:
 		qs.streams, s.account.streams, s.size = qs.streams+more, s.account.streams+more, size
 		return nil
 	}
 	refusal.RetryAfterMs = uint32(streamRetry.Milliseconds())
 	return refusal
+}
+
+// mustShedLocked says whether a tenant gets no further stream for lack of memory. The tenants with the most streams are
+// refused first, and each tenant keeps enough consumers to drain its queues.
+func (qs *Quotas) mustShedLocked(a *account) bool {
+	if a.streams < lowMemoryStreams || !qs.Memory.IsLow() {
+		return false
+	}
+	for _, other := range qs.accounts {
+		if other.streams > 2*a.streams {
+			return false
+		}
+	}
+	return true
 }
 
 // SeatCalls gives streams and receives a seat for as long as their handler runs. The handler goes behind the guard.

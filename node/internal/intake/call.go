@@ -1,15 +1,19 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/lean"
+	"github.com/tierq/tierq/node/internal/budget"
 	"github.com/tierq/tierq/node/internal/shape"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -43,7 +47,9 @@ type Call struct {
 	gate       *Gate
 	procedure  *Procedure
 	tenant     string
+	queue      string // the account of the next request: the queue that it names, or else the connection
 	conn       string
+	buffered   bool // the server reads ahead of the handler, as it does for HTTP/2
 	http1      bool
 	length     int64 // of the body; -1: unknown
 	fixedBytes int
@@ -56,17 +62,26 @@ type Call struct {
 	skip     int64 // bytes of a refused message that are still to come
 	failed   error // ends the reading
 	only     *Hold // of a call that has one message
+	head     [headBytes]byte
+
+	answer atomic.Pointer[Answer] // of the latest receive
+	over   atomic.Bool            // the handler has returned
 }
+
+// Caller names the account that a request is charged to.
+type Caller = budget.Key
 
 type callKey struct{}
 
 // CallOf returns the call that ctx belongs to. ctx must come from Gate.Serve.
 func CallOf(ctx context.Context) *Call { return ctx.Value(callKey{}).(*Call) }
 
-// Serve passes a request to a Connect handler, whose interceptors or streams must read it with Call.Receive.
-func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, tenant string, p *Procedure, next http.Handler) {
+// Serve passes a request to a Connect handler, whose interceptors or streams must read it with Call.Receive. The queue
+// of caller is empty unless the request's path names one.
+func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, caller Caller, p *Procedure, next http.Handler) {
 	c := &Call{
-		gate: g, procedure: p, tenant: tenant, conn: r.RemoteAddr, http1: r.ProtoMajor == 1, length: r.ContentLength,
+		gate: g, procedure: p, tenant: caller.Tenant, queue: cmp.Or(caller.Queue, r.RemoteAddr), conn: r.RemoteAddr,
+		http1: r.ProtoMajor == 1, buffered: r.ProtoMajor != 1 && !lean.Carries(r), length: r.ContentLength,
 		fixedBytes: messageBytes,
 	}
 	if !p.Stream {
@@ -90,6 +105,8 @@ func (c *Call) end() {
 	if c.only != nil {
 		c.only.Release()
 	}
+	c.over.Store(true)
+	c.answer.Load().end()
 	c.body.watch.close()
 	if c.bodyLeft() {
 		c.writer.sendEarlyAnswer()
@@ -117,19 +134,20 @@ func (c *Call) poolFor(bytes int) *pool {
 // unreadInMemory estimates how much the server buffers while the rest of a message is not read.
 func (c *Call) unreadInMemory(read, rest int) int {
 	switch {
-	case c.http1:
+	case !c.buffered:
 		return 0
 	case c.procedure.Stream && c.procedure.Publish: // The next messages follow.
-		return min(usualPipeline*(read+rest), streamWindow)
+		return min(usualPipeline*(read+rest), c.gate.window)
 	}
-	return min(rest, streamWindow)
+	return min(rest, c.gate.window)
 }
 
-// AwaitReaders returns once the tenant's unread answers leave room for more, or ctx has ended.
-func (c *Call) AwaitReaders(ctx context.Context) {
-	p := &c.gate.answers
-	for !p.Fits(c.tenant, 0) && ctx.Err() == nil && !p.Take(ctx, c.tenant, 0, 0, time.Minute) {
+// answerKey returns the account of the call's answers.
+func (c *Call) answerKey() budget.Key {
+	if a := c.answer.Load(); a != nil {
+		return a.key
 	}
+	return budget.Key{Tenant: c.tenant, Queue: c.conn}
 }
 
 func headerBytes(r *http.Request) int {

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/node/internal/budget"
 )
 
 // retryAfterMs is the pause that a refusal for the budget asks for.
@@ -14,7 +14,8 @@ const retryAfterMs = 100
 // Hold is the charge of one message. Its owner must call Release. Only Retain is safe for concurrent use.
 type Hold struct {
 	call   *Call
-	pool   *pool // nil: nothing is charged
+	key    budget.Key // changes only while nothing is charged
+	pool   *pool      // nil: nothing is charged
 	bytes  int
 	built  int // the cost of the message's elements; the answer has a result for each
 	answer int // charged to the pool of answers
@@ -28,6 +29,11 @@ type Hold struct {
 func (h *Hold) resize(ctx context.Context, bytes, buffered, unread int) error {
 	c := h.call
 	p := c.poolFor(c.fixedBytes + bytes)
+	if h.pool == nil && c.procedure.Publish && c.gate.refusePublish != nil {
+		if refusal := c.gate.refusePublish(); refusal != nil {
+			return refusal
+		}
+	}
 	if h.pool == &c.gate.large && c.fixedBytes+bytes <= h.bytes {
 		p = h.pool
 	}
@@ -35,14 +41,14 @@ func (h *Hold) resize(ctx context.Context, bytes, buffered, unread int) error {
 	switch {
 	case p == h.pool && bytes == h.bytes:
 	case p == h.pool && bytes < h.bytes:
-		p.Return(c.tenant, h.bytes-bytes)
-	case p == h.pool && p.Grow(c.tenant, bytes-h.bytes):
+		p.Return(h.key, h.bytes-bytes)
+	case p == h.pool && p.Grow(h.key, bytes-h.bytes):
 	default:
 		h.returnRequest()
-		if p.TryTake(c.tenant, bytes) {
+		if p.TryTake(h.key, bytes) {
 			break
 		}
-		if large := &c.gate.large; p != large && large.TryTake(c.tenant, bytes) { // Small requests may use idle room.
+		if large := &c.gate.large; p != large && large.Borrow(h.key, bytes) { // Small requests may use idle room.
 			p = large
 		} else if err := h.take(ctx, p, bytes, buffered, unread); err != nil {
 			return err
@@ -54,34 +60,26 @@ func (h *Hold) resize(ctx context.Context, bytes, buffered, unread int) error {
 
 func (h *Hold) take(ctx context.Context, p *pool, bytes, buffered, unread int) error {
 	c := h.call
-	if p.TryTake(c.tenant, bytes) {
+	if p.TryTake(h.key, bytes) {
 		return nil
 	}
 	if unread = c.unreadInMemory(buffered, unread); c.gate.park(c.conn, unread) {
 		defer c.gate.park(c.conn, -unread)
 		began := time.Now()
-		ok := p.Take(ctx, c.tenant, bytes, c.fixedBytes+buffered+unread, patience-h.waited)
+		ok := p.Take(ctx, h.key, bytes, c.fixedBytes+buffered+unread, budget.Patience{Stall: patience, Total: mostPatience - h.waited})
 		if h.waited += time.Since(began); ok {
 			return nil
 		}
 	}
-	p.refused.Add(1)
-	e := code.New(code.Backpressure, "the tenant has too many bytes in flight at this host (pool %q): "+
-		"repeat after a pause, do less at once, or raise request_budget_bytes", p.name)
-	e.RetryAfterMs = retryAfterMs
-	return e
+	return p.refusal(ctx)
 }
 
-// ReserveAnswer takes room for an answer of up to bytes before the answer is built. Zero bytes only wait for the
-// tenant's earlier answers to be read. The error is a BACKPRESSURE refusal.
-func (h *Hold) ReserveAnswer(ctx context.Context, bytes int) error {
-	p := &h.call.gate.answers
-	bytes = min(bytes, p.Share())
-	err := h.take(ctx, p, bytes, 0, 0)
-	if err == nil {
-		h.answer += bytes
-	}
-	return err
+// ReservePage takes room for a page of a queue's stored messages before the page is built. The error is a BACKPRESSURE
+// refusal.
+func ReservePage(ctx context.Context, queue string) error {
+	a := AnswerOf(WithAnswer(ctx, queue))
+	a.needed = min(pageBytes, a.gate.answers.Share()/4)
+	return a.Await(ctx, time.Time{})
 }
 
 // Served gives the request's bytes back, and charges the answer until Release. A client that does not read its
@@ -93,7 +91,7 @@ func (h *Hold) Served() {
 	h.served = true
 	h.leave()
 	h.answer += h.built
-	h.call.gate.answers.Force(h.call.tenant, h.built)
+	h.call.gate.answers.Force(h.key, h.built)
 }
 
 // Release gives everything back. It may be called more than once.
@@ -103,7 +101,7 @@ func (h *Hold) Release() {
 		h.leave()
 	}
 	if h.answer > 0 {
-		h.call.gate.answers.Return(h.call.tenant, h.answer)
+		h.call.gate.answers.Return(h.key, h.answer)
 		h.answer = 0
 	}
 }
@@ -116,7 +114,7 @@ func (h *Hold) leave() {
 
 func (h *Hold) returnRequest() {
 	if h.pool != nil {
-		h.pool.Return(h.call.tenant, h.bytes)
+		h.pool.Return(h.key, h.bytes)
 		h.pool, h.bytes = nil, 0
 	}
 }

@@ -10,12 +10,16 @@
 package intake
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/node/internal/budget"
+	"github.com/tierq/tierq/queue/code"
 )
 
 const (
@@ -28,38 +32,45 @@ const (
 
 	// minBytesPerSecond is the least average speed of a message after its first BodyTimeout.
 	minBytesPerSecond = 4 << 10
-	// patience is how long a message waits for memory, over all its steps.
-	patience = 400 * time.Millisecond
+	// patience is how long a message waits for memory while no other waiter gets any. While the line moves, the message
+	// waits up to mostPatience over all its steps, because a refused body would be sent and read again.
+	patience     = 400 * time.Millisecond
+	mostPatience = 1500 * time.Millisecond
 	// smallBytes is the greatest charge of a small request. A settle of 1,000 receipts is below it.
 	smallBytes = 512 << 10
 	// callBytes and messageBytes are the fixed charges of a unary call and of a message of a stream.
 	callBytes    = 4 << 10
 	messageBytes = 1 << 10
 
-	// An HTTP/2 client may send streamWindow bytes a stream, and connWindow bytes a connection, that nobody has read.
-	streamWindow = 1 << 20
-	connWindow   = 8 << 20
+	// defaultWindow is the default of Options.StreamWindow. A connection has the window of connStreams streams.
+	defaultWindow = 1 << 20
+	connStreams   = 8
 	// usualPipeline is how many publishes the Go client sends ahead on a stream.
 	usualPipeline = 8
-	// connParked bounds the part of connWindow that waiters fill. The rest keeps the admitted requests flowing.
-	connParked = connWindow - 2*streamWindow
 
-	maxFrameBytes  = 128 << 10
 	maxHeaderBytes = 32 << 10
 )
 
-// Bound limits the memory that a server takes before a Gate sees the bytes. s.HTTP2 must be set.
-func Bound(s *http.Server) {
+// Bound limits the memory that a server takes before a Gate sees the bytes. s.HTTP2 must be set. streamWindow is that
+// of the gate's Options.
+func Bound(s *http.Server, streamWindow int) {
+	streamWindow = cmp.Or(streamWindow, defaultWindow)
 	s.MaxHeaderBytes = maxHeaderBytes
-	s.HTTP2.MaxReadFrameSize = maxFrameBytes
+	s.HTTP2.MaxReadFrameSize = max(streamWindow/8, 16<<10) // Each connection keeps a buffer of this size.
 	s.HTTP2.MaxReceiveBufferPerStream = streamWindow
-	s.HTTP2.MaxReceiveBufferPerConnection = connWindow
+	s.HTTP2.MaxReceiveBufferPerConnection = connStreams * streamWindow
 }
 
 // Options configure a Gate.
 type Options struct {
 	// Bytes is the budget of requests. Answers have as much again. Defaults to DefaultBytes.
 	Bytes int
+	// TenantBytes is the part of Bytes that one tenant may take. Defaults to a quarter.
+	TenantBytes int
+	// StreamWindow is how much an HTTP/2 client may send on a stream that nobody has read. Defaults to 1 MiB.
+	StreamWindow int
+	// RefusePublish, if not nil, may return a refusal for each publish before its body is read.
+	RefusePublish func() *code.Error
 	// Peer marks the gate of forwarded calls. Their connection carries all tenants and the hosts' reports, so a
 	// request with unread bytes never waits there.
 	Peer bool
@@ -67,7 +78,10 @@ type Options struct {
 
 // Gate is the budget of one listener. It is a prometheus.Collector. Safe for concurrent use.
 type Gate struct {
-	peer bool
+	peer          bool
+	window        int
+	refusePublish func() *code.Error
+	remote        remoteReceives
 	// Large requests cannot hold up small ones, and publishes cannot hold up the settles that make room in a queue.
 	large, publishes, calls, answers pool
 	descs                            descs
@@ -83,17 +97,34 @@ type pool struct {
 	refused atomic.Uint64
 }
 
+// refusal words a refusal for lack of room, and counts it unless the caller has left.
+func (p *pool) refusal(ctx context.Context) *code.Error {
+	if ctx.Err() != context.Canceled {
+		p.refused.Add(1)
+	}
+	e := code.New(code.Backpressure, "the tenant has too many bytes in flight at this host (pool %q): "+
+		"repeat after a pause, do less at once, or give the host more memory or a larger request_budget_bytes", p.name)
+	e.RetryAfterMs, e.Cause = retryAfterMs, errNoRoom
+	return e
+}
+
+var errNoRoom = errors.New("the budget of requests has no room")
+
+// IsNoRoom reports whether err is a refusal by one of this host's pools.
+func IsNoRoom(err error) bool { return errors.Is(err, errNoRoom) }
+
 // NewGate returns a gate that holds nothing.
 func NewGate(o Options) *Gate {
-	if o.Bytes == 0 {
-		o.Bytes = DefaultBytes
-	}
+	size := cmp.Or(o.Bytes, DefaultBytes)
+	share := cmp.Or(o.TenantBytes, size/4)
 	return &Gate{
-		peer: o.Peer, descs: newDescs(o.Peer), parked: map[string]int{},
-		large:     pool{Pool: budget.NewPool(o.Bytes / 2), name: "large"},
-		publishes: pool{Pool: budget.NewPool(o.Bytes / 4), name: "publishes"},
-		calls:     pool{Pool: budget.NewPool(o.Bytes / 4), name: "calls"},
-		answers:   pool{Pool: budget.NewPool(o.Bytes), name: "answers"},
+		peer: o.Peer, window: cmp.Or(o.StreamWindow, defaultWindow), refusePublish: o.RefusePublish,
+		descs: newDescs(o.Peer), parked: map[string]int{},
+		remote:    remoteReceives{queues: map[budget.Key]*remoteQueue{}},
+		large:     pool{Pool: budget.NewPool(size/2, share/2), name: "large"},
+		publishes: pool{Pool: budget.NewPool(size/4, share/4), name: "publishes"},
+		calls:     pool{Pool: budget.NewPool(size/4, share/4), name: "calls"},
+		answers:   pool{Pool: budget.NewPool(size, share), name: "answers"},
 	}
 }
 
@@ -101,7 +132,8 @@ func NewGate(o Options) *Gate {
 func (g *Gate) park(conn string, unread int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if unread > 0 && (g.peer || g.parked[conn]+unread > connParked) {
+	// The rest of the connection's window keeps the admitted requests flowing.
+	if unread > 0 && (g.peer || g.parked[conn]+unread > (connStreams-2)*g.window) {
 		return false
 	}
 	if g.parked[conn] += unread; g.parked[conn] == 0 {

@@ -17,7 +17,7 @@ func newDescs(peer bool) descs {
 			"Request memory that the tenant with the highest use holds in the pool.",
 			[]string{"pool"}, prometheus.Labels{"listener": listener}),
 		share: prometheus.NewDesc("tierq_request_share_bytes",
-			"Request memory that one tenant may hold: a quarter of the pool.",
+			"Request memory that one tenant may hold in the pool.",
 			[]string{"pool"}, prometheus.Labels{"listener": listener}),
 		refused: prometheus.NewDesc("tierq_request_refusals_total",
 			"Requests refused with BACKPRESSURE for lack of request memory.",

@@ -27,7 +27,7 @@ const (
 // the hold if the call is a stream that has not ended.
 func (c *Call) Receive(ctx context.Context, msg proto.Message) (*Hold, error) {
 	c.received++
-	h := &Hold{call: c}
+	h := &Hold{call: c, key: Caller{Tenant: c.tenant, Queue: c.queue}}
 	if !c.procedure.Stream {
 		c.only = h
 	}
@@ -142,15 +142,39 @@ func (c *Call) readExactly(ctx context.Context, h *Hold, size int64) (*buffer, e
 	if size > MaxMessageBytes {
 		return nil, tooLarge()
 	}
-	if err := h.resize(ctx, int(size), 0, int(size)); err != nil {
+	head, err := c.readHead(h, int(size))
+	if err != nil {
+		return nil, c.fail(err)
+	}
+	c.skip -= int64(len(head))
+	if err := h.resize(ctx, int(size), 0, int(c.skip)); err != nil {
 		return nil, err
 	}
 	c.skip = 0
 	b := newBuffer(int(size))
-	if _, err := io.ReadFull(&c.body, b.data); err != nil {
+	if _, err := io.ReadFull(&c.body, b.data[copy(b.data, head):]); err != nil {
 		return nil, c.fail(err)
 	}
 	return b, nil
+}
+
+// readHead reads the beginning of a publish, and charges h to the queue that the publish names. A flood of one queue
+// then holds up no other queue, from however many connections it comes.
+func (c *Call) readHead(h *Hold, size int) ([]byte, error) {
+	if !c.procedure.Publish || c.procedure.Raw != nil || c.format.gzip && c.prefix[0] == flagCompressed ||
+		c.format.gzip && !c.format.enveloped {
+		return nil, nil
+	}
+	head := c.head[:min(size, headBytes)]
+	if _, err := io.ReadFull(&c.body, head); err != nil {
+		return nil, err
+	}
+	if name := queueOf(head, c.format.json); len(name) > 0 && string(name) != c.queue {
+		h.returnRequest()
+		c.queue = string(name)
+		h.key.Queue = c.queue
+	}
+	return head, nil
 }
 
 // readAll reads a message of unknown length, probably not above expected. packed is the size of the gzip data that r

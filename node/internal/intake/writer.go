@@ -7,14 +7,16 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/tierq/tierq/node/internal/budget"
 )
 
 const (
-	// PageBytes is the room to reserve for an answer that holds stored messages.
-	PageBytes = 4 << 20
+	// pageBytes is the room to reserve for an answer that holds stored messages.
+	pageBytes = 4 << 20
 	// pieceBytes is the unit in which the progress of an answer shows.
 	pieceBytes = 256 << 10
-	// unreadTimeout is how long an answer may stall while its tenant has no room for another page. With room there is
+	// unreadTimeout is how long an answer may stall while its queue is short of room. With room there is
 	// no limit: a consumer need not read while it works.
 	unreadTimeout = 2 * time.Second
 	// lingerTimeout is how long the rest of a refused HTTP/1 body is discarded.
@@ -26,7 +28,8 @@ type writer struct {
 	http.ResponseWriter
 	call    *Call
 	watch   watch
-	charged int // check changes it while the watch is on
+	key     budget.Key // of charged
+	charged int        // check changes it while the watch is on
 	stalled bool
 	corked  bool // flushes wait for the end of Call.Together
 
@@ -91,10 +94,11 @@ func (w *writer) flush() error {
 }
 
 func (w *writer) begin(bytes int) {
-	if bytes > callBytes {
+	if w.key = w.call.answerKey(); bytes > callBytes {
 		w.charge(bytes)
+		w.call.answer.Load().Release() // The real size replaces the reserved one.
 		if h := w.call.only; h != nil {
-			h.Release() // The real size replaces the reserved one.
+			h.Release()
 		}
 	}
 	w.watch.start(w)
@@ -102,13 +106,13 @@ func (w *writer) begin(bytes int) {
 
 func (w *writer) charge(bytes int) {
 	w.charged += bytes
-	w.call.gate.answers.Force(w.call.tenant, bytes)
+	w.call.gate.answers.Force(w.key, bytes)
 }
 
 func (w *writer) end() {
 	w.watch.stop()
 	if w.charged > 0 {
-		w.call.gate.answers.Return(w.call.tenant, w.charged)
+		w.call.gate.answers.Return(w.key, w.charged)
 	}
 	w.charged, w.stalled = 0, false
 }
@@ -117,9 +121,9 @@ func (w *writer) check(_, idle time.Duration, _ int64) bool {
 	c := w.call
 	if idle > 0 && !w.stalled { // A stream that cannot answer stops reading, and its window fills.
 		w.stalled = true
-		w.charge(callBytes + c.unreadInMemory(streamWindow, 0))
+		w.charge(callBytes + c.unreadInMemory(c.gate.window, 0))
 	}
-	if idle < unreadTimeout || c.gate.answers.Fits(c.tenant, PageBytes) || c.gate.answers.WithinFloor(c.tenant) {
+	if idle < unreadTimeout || !c.gate.answers.IsShort(w.key) {
 		return true
 	}
 	c.gate.unreadAnswers.Add(1)

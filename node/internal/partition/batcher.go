@@ -58,7 +58,6 @@ type batcher struct {
 	changes  uint64 // of the leader
 	closed   bool
 	paused   pause
-	bufs     [][]byte
 	refused  []refusedBatch
 	crowd    crowd
 }
@@ -275,7 +274,8 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 			cmd.Publishes[i].Latest = now.Latest
 		}
 	}
-	raw, err := queue.EncodeCommand(b.bufferLocked(), cmd)
+	buffer := commandBuffers.Get().(*[]byte)
+	raw, err := queue.EncodeCommand((*buffer)[:0], cmd)
 	if err != nil {
 		b.inFlight--
 		b.refuseLocked(code.New(code.Internal, "%v", err), batch...)
@@ -291,8 +291,9 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 		} else {
 			b.former--
 		}
-		if err == nil {
-			b.recycleLocked(raw)
+		if err == nil && cap(raw) <= maxPooledCommand {
+			*buffer = raw
+			commandBuffers.Put(buffer)
 		}
 		b.pumpAndUnlock()
 		answer(batch, res, copies, err)
@@ -359,20 +360,10 @@ func (b *batcher) refuseWaiting(err error) {
 	fail(waiting, err)
 }
 
-func (b *batcher) bufferLocked() []byte {
-	if n := len(b.bufs); n > 0 {
-		buf := b.bufs[n-1]
-		b.bufs = b.bufs[:n-1]
-		return buf
-	}
-	return nil
-}
+// commandBuffers is shared by all partitions, so an idle partition keeps no buffer.
+var commandBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-func (b *batcher) recycleLocked(buf []byte) {
-	if cap(buf) <= 2<<20 && len(b.bufs) < pipelineDepth {
-		b.bufs = append(b.bufs, buf[:0])
-	}
-}
+const maxPooledCommand = 2 << 20
 
 func countMessages(batch []*pendingPublish) (n int) {
 	for _, pp := range batch {

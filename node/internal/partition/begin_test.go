@@ -26,6 +26,7 @@ type leadingRaft struct {
 func (r *leadingRaft) InSync() int                     { return r.inSync }
 func (r *leadingRaft) AwaitInSync(context.Context) int { return r.inSync }
 func (r *leadingRaft) LowSpace() uint64                { return 0 }
+func (r *leadingRaft) LowMemory() uint64               { return 0 }
 func (r *leadingRaft) Lags(Replica) bool               { return false }
 
 type strictState struct{ State }

@@ -183,6 +183,7 @@ func Open(o Options) (*Partition, error) {
 		return o.Fleet.Divergent(o.Shard)
 	}
 	p.level = watchLevel(o.Raft, o.Shard, o.State)
+	p.level.busy, p.level.noQuorum = o.Raft.Busy, func() bool { return p.fleet.NoQuorum(p.shard) != nil }
 	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence, &p.loss}
 	p.candidates = &candidates{
 		shard: o.Shard, self: o.Self, fleet: o.Fleet, raft: p.raft, reader: o.State, stops: o.Stops,

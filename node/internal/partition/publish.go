@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -134,11 +135,17 @@ func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync fun
 	if err := p.hint(pub, delays); err != nil {
 		return false, p.fence.or(err)
 	}
+	if err := p.mayDelay(delays...); err != nil {
+		return false, err
+	}
 	if low := p.raft.LowSpace(); low != 0 {
 		return false, &code.Error{
 			Code: code.StorageHighWatermark, Effect: code.EffectNone, RetryAfterMs: 1000,
 			Text: fmt.Sprintf("the disk of host %d is nearly full: publishes are refused and consumers go on; consume, purge, or add space", low),
 		}
+	}
+	if low := p.raft.LowMemory(); low != 0 {
+		return false, memory.Refusal(low, "publishes")
 	}
 	strict = p.reader.Meta().Options.Durability == queue.DurabilityStrict
 	if strict && (inSync() < 2 || p.lastCopyStops()) {

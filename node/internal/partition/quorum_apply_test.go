@@ -41,3 +41,25 @@ func TestSlowApplyOfALoneBatchIsNoLostQuorum(t *testing.T) {
 		})
 	}
 }
+
+func TestLoadExcusesALateCommitOnlyWhileAQuorumLives(t *testing.T) {
+	for lost, readOnlyAfter := range map[bool]time.Duration{false: applyTimeout, true: QuorumAckTimeout} {
+		faketime.Test(t, func(t *testing.T) {
+			began, l := time.Now(), newQuorumLevel()
+			now := func() time.Duration { return time.Since(began) }
+			l.apply = applyWatch{onlyApplying: func() bool { return false }, boot: now}
+			l.busy = func() bool { return true }
+			l.noQuorum = func() bool {
+				l.mark() // The fleet holds its own lock while it calls the level.
+				return lost
+			}
+			n := l.began(0)
+			<-time.After(readOnlyAfter - time.Millisecond)
+			require.False(t, l.isReadOnly(now()))
+			<-time.After(2 * time.Millisecond)
+			require.True(t, l.isReadOnly(now()))
+			l.ended(n, 0, 0, now())
+			<-time.After(slowProposal)
+		})
+	}
+}

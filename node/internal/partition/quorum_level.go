@@ -39,12 +39,18 @@ const (
 // quorumLevel is what a host knows of a shard's quorum by what it proposes there, publishes and all other commands: as the leader's host for
 // everybody, elsewhere for the homes that it has. Times are boot times. Safe for concurrent use.
 //
-// Invariants: (1) it becomes read-only only by a proposal older than QuorumAckTimeout that does not wait for its apply only; (2) it leaves that only by
+// Invariants: (1) it becomes read-only only by a proposal older than QuorumAckTimeout that does not wait for its apply only, or on a busy host;
+// (2) it leaves that only by
 // a barrier that committed within barrierWithin, or with the leadership; (3) soft lasts until nothing has lagged for softHold, once it was healthy;
 // (4) it is cut off only while it is read-only and the last read of the quorum has failed, or no leader has been known for QuorumAckTimeout.
 type quorumLevel struct {
 	// marks reads how far the log is committed and applied here; nil: not known.
 	marks func() (commit, applied uint64)
+	// busy says whether the host's load may explain a late commit; nil: it never does. It is called under mu.
+	busy func() bool
+	// noQuorum says whether the hosts of a quorum are known to be missing, which load does not excuse. It must be set
+	// with busy, and is called without mu, because the fleet calls the level under its own lock.
+	noQuorum func() bool
 
 	mu       sync.Mutex
 	apply    applyWatch
@@ -135,7 +141,7 @@ func (l *quorumLevel) advanceLocked(now time.Duration) {
 	}
 	committed := l.apply.excuses(oldest, now)
 	if applies := l.appliesLateLocked(now); oldest >= QuorumAckTimeout && !applies && !committed {
-		l.readOnly = true
+		l.readOnly = l.readOnly || oldest >= applyTimeout || l.busy == nil || !l.busy()
 	}
 }
 
@@ -268,7 +274,8 @@ func watchLevel(h *host.RaftHost, shard uint64, r queue.Reader) *quorumLevel {
 	return l
 }
 
-// applyTimeout is how long a committed proposal may wait for its apply before the shard is read-only all the same.
+// applyTimeout is how long a proposal may wait for its apply, or on a busy host, before the shard is read-only
+// all the same.
 const applyTimeout = 3 * time.Second
 
 // applyWatch tells a slow apply from a lost quorum while the log does not grow. A few publishers of large batches
@@ -295,12 +302,23 @@ func (l *quorumLevel) watchApplyLocked() {
 		w.armed = false
 		l.advanceLocked(now)
 		l.watchApplyLocked()
-		late, onLate := l.readOnly && l.oldestLocked(now) >= QuorumAckTimeout, l.onLate
+		late, readOnly, onLate := l.oldestLocked(now) >= QuorumAckTimeout, l.readOnly, l.onLate
 		l.mu.Unlock()
-		if late && onLate != nil {
+		if late && (readOnly || l.endExcuse()) && onLate != nil {
 			onLate()
 		}
 	})
+}
+
+// endExcuse makes the shard read-only if a late proposal has no quorum, however busy the host is.
+func (l *quorumLevel) endExcuse() (readOnly bool) {
+	if l.noQuorum == nil || !l.noQuorum() {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.readOnly = l.readOnly || len(l.pending) > 0
+	return l.readOnly
 }
 
 // excuses reports whether a proposal of this age had its commit at a recent look.

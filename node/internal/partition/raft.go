@@ -20,6 +20,8 @@ type raft interface {
 	AwaitInSync(ctx context.Context) int
 	// LowSpace names a host of the shard whose disk is nearly full, 0: none.
 	LowSpace() uint64
+	// LowMemory names a host of the shard that is near its memory limit, 0: none.
+	LowMemory() uint64
 	ReadIndex(ctx context.Context) error
 	// Leader names the replica and host that lead now, as far as this host knows.
 	Leader() (replica queue.ReplicaID, host uint64, term uint64, ok bool)
@@ -148,6 +150,8 @@ func (r hostRaft) InSync() int { return r.h.InSync(r.shard) }
 func (r hostRaft) AwaitInSync(ctx context.Context) int { return r.h.AwaitInSync(ctx, r.shard) }
 
 func (r hostRaft) LowSpace() uint64 { return r.h.LowSpace(r.shard) }
+
+func (r hostRaft) LowMemory() uint64 { return r.h.LowMemory(r.shard) }
 
 func (r hostRaft) ReadIndex(ctx context.Context) error {
 	if _, err := r.h.Stamp(r.shard); err != nil || r.fence.isClosed() {

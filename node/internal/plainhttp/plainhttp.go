@@ -156,7 +156,7 @@ func (f *front) refuseRoute(w http.ResponseWriter, status int, text string) {
 // admit passes a guarded request through the gate.
 func (f *front) admit(w http.ResponseWriter, r *http.Request) {
 	c := r.Context().Value(callKey{}).(*call)
-	f.Gate.Serve(w, r, cmp.Or(f.Tenant(r.Context()), "default"), c.route.body, c)
+	f.Gate.Serve(w, r, intake.Caller{Tenant: cmp.Or(f.Tenant(r.Context()), "default"), Queue: c.queue}, c.route.body, c)
 }
 
 func (c *call) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -208,7 +209,7 @@ func (g *gathering) ask(ctx context.Context, s *source, wait time.Duration) {
 		if local {
 			a.resp, a.err = g.homes.Local(ctx, m)
 		} else {
-			a.resp, a.err = g.router.poll(ctx, s.host, m)
+			a.resp, a.err = g.askRemote(ctx, stop, s.host, m)
 		}
 		a.stopped = wait > 0 && ctx.Err() != nil
 		select {
@@ -222,6 +223,30 @@ func (g *gathering) ask(ctx context.Context, s *source, wait time.Duration) {
 	} else {
 		g.router.receives.running.Go(request) // The caller does not wait for a slow host. pollGrace ends the request.
 	}
+}
+
+// askRemote receives from another host, within the memory that the answer has here. stop ends ctx.
+func (g *gathering) askRemote(ctx context.Context, stop context.CancelFunc, host uint64,
+	m *tierqv1.ReceiveRequest) (*tierqv1.ReceiveResponse, error) {
+	answer := intake.AnswerOf(ctx)
+	if answer == nil {
+		return g.router.poll(ctx, host, m)
+	}
+	if m.GetWaitMs() == 0 {
+		stop = nil
+	}
+	remote, err := answer.Ask(ctx, int(m.MaxBytes), g.end, stop)
+	if err != nil {
+		return nil, err
+	}
+	m.MaxBytes = uint32(remote.MaxBytes)
+	if stop != nil { // The wait for memory has taken some of the receive's time.
+		m.WaitMs = new(min(m.GetWaitMs(), uint32(max(time.Until(g.end).Milliseconds(), 1))))
+	}
+	resp, err := g.router.poll(ctx, host, m)
+	list := resp.GetMessages()
+	remote.Done(Payload(list...), Payload(list[:min(len(list), 1)]...))
+	return resp, err
 }
 
 // await takes one answer, and reports whether the answer came within d.

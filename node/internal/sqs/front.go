@@ -170,7 +170,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Raw:     &intake.Raw{Measure: measure, Decode: c.decode},
 		Publish: strings.HasPrefix(c.Action, "Send") || claim != asJSON && r.ContentLength > smallForm,
 	}
-	f.Gate.Serve(w, r, cmp.Or(c.caller.Tenant, catalog.DefaultTenant), procedure,
+	f.Gate.Serve(w, r, intake.Caller{Tenant: cmp.Or(c.caller.Tenant, catalog.DefaultTenant)}, procedure,
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if refusal != nil {
 				c.refuse(w, refusal)
@@ -266,9 +266,6 @@ func (c *call) run(ctx context.Context, hold *intake.Hold) (any, error) {
 	timeout := callTimeout
 	if a.polls { // A long poll holds nothing while it waits.
 		timeout += maxWaitSeconds * time.Second
-		if err := hold.ReserveAnswer(ctx, 0); err != nil {
-			return nil, err
-		}
 		hold.Release()
 	}
 	ctx, cancel := context.WithTimeout(hold.Context(ctx), timeout)

@@ -1,0 +1,8 @@
+//go:build !cgo
+
+package memory
+
+const cgo = false
+
+func limitMalloc() {}
+func trimMalloc()  {}
