@@ -480,6 +480,12 @@ ACTS ?= .
 neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
 	$(TEST_ALL) -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
 
+.PHONY: memory
+MEMORY ?= 512,1024,3072
+memory: ## hosts of MEMORY MiB under floods, backlogs, slow clients, catch-ups and backups; 20 minutes. LOADS=flood picks loads
+	$(TEST_ALL) -count=1 -timeout=2h -run 'TestMemory/.*/$(LOADS)' -v ./test/measure -args -memory=$(MEMORY) \
+		$(if $(AGAINST),-release=$(AGAINST))
+
 .PHONY: pace
 pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
 	$(TEST_ALL) -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s

@@ -113,7 +113,7 @@ func run(ctx context.Context, args []string) error {
 
 // buildTierQ builds the program into dir as the release does, unless -tierq names one or TierQ takes no part.
 func buildTierQ(ctx context.Context, o *options, chosen []system, dir string) error {
-	if o.tierq != "" || !hasSystem(chosen, subject, withWitness, overHTTP2) {
+	if o.tierq != "" || !hasSystem(chosen, subject, withWitness, overHTTP2, inOneGiB) {
 		return nil
 	}
 	o.tierq = filepath.Join(dir, "tierq")

@@ -34,8 +34,8 @@ func parseOptions(args []string, out io.Writer) (*options, error) {
 	f.StringVar(&o.oldSource, "old-source", "", "the source tree of -old, whose client then drives it")
 	f.StringVar(&o.turnPart, "turn", "", "internal: only this part")
 	f.StringVar(&o.resultsFile, "results", "", "internal: a file for the results of -turn")
-	f.StringVar(&o.only, "only", "", "only these of tierq, 2+1, http2, old, nats, rabbit, redis, engine, floor, with "+
-		"commas between; all but tierq, old and nats take the parts after short only if they are named here")
+	f.StringVar(&o.only, "only", "", "only these of tierq, 2+1, http2, 1gib, old, nats, rabbit, redis, engine, floor, "+
+		"with commas between; all but tierq, old and nats take the parts after short only if they are named here")
 	f.StringVar(&o.rows, "rows", "", "only these of the parts "+strings.Join(parts, ", ")+", or rows with this in "+
 		"their name; a comma without a space after it separates choices; large, idle and cold run only if chosen")
 	f.DurationVar(&o.rtt, "rtt", 0, "add this time to every round trip, between hosts and to clients; needs root")

@@ -16,7 +16,7 @@ func TestBadFlagsNameTheFlag(t *testing.T) {
 		"-rate=5 -clients=0": "set -clients",
 		"-old=/no/tierq":     "-old: ",
 		"-rows=nothing":      `-rows: no row of this run matches "nothing"`,
-		"-only=kafka":        `-only: "kafka" is none of tierq, 2+1, http2, old, nats, rabbit, redis, engine, floor`,
+		"-only=kafka":        `-only: "kafka" is none of tierq, 2+1, http2, 1gib, old, nats, rabbit, redis, engine, floor`,
 		"-rows=48 queues":    `"queues" is not a flag`,
 	} {
 		require.ErrorContains(t, run(t.Context(), strings.Fields(flags)), want)

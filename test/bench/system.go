@@ -43,6 +43,9 @@ const withWitness = "2+1"
 // overHTTP2 is the subject with clients that ask for no lean connection.
 const overHTTP2 = "http2"
 
+// inOneGiB is the subject with hosts that keep within 1 GiB of memory.
+const inOneGiB = "1gib"
+
 // system is a peer that can be started.
 type system struct {
 	// name is for flags and progress, title for the report.
@@ -85,6 +88,8 @@ func systems(o *options) []system {
 			start: setup{binary: &o.tierq, witnesses: 1}.start},
 		{name: overHTTP2, title: "TierQ, HTTP/2", about: fleet + "; clients with NoUpgrade", features: true,
 			start: setup{binary: &o.tierq, noUpgrade: true}.start},
+		{name: inOneGiB, title: "TierQ, 1 GiB", about: fleet + "; memory_bytes: 1GiB", features: true,
+			start: setup{binary: &o.tierq, config: "memory_bytes: 1GiB\n"}.start},
 		{name: older, title: "older TierQ", about: fleet, long: true, features: true,
 			missing: unless(o.old != "", "name its binary with -old"), start: setup{binary: &o.old}.start},
 		{name: "nats", title: "JetStream", about: "3 nodes, 3 replicas, sync always", long: true, start: startNATS},

@@ -24,6 +24,7 @@ type setup struct {
 	binary    *string // is read at the start, because the program may be built after the systems are chosen
 	witnesses uint32
 	noUpgrade bool
+	config    string // further lines of each host's file
 }
 
 // tierq is a fleet of three hosts in processes of their own.
@@ -81,6 +82,7 @@ func (u setup) start(ctx context.Context, s *servers) (peer, error) {
 		return nil, fmt.Errorf("%s --version: %w", binary, err)
 	}
 	t := &tierq{setup: u, version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
+	s.config += u.config
 	if t.addrs, err = startHosts(s, binary, int(u.witnesses)); err != nil {
 		return nil, err
 	}
