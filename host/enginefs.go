@@ -3,9 +3,13 @@ package host
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/lni/vfs"
+
+	"github.com/tierq/tierq/host/internal/datadir"
 )
 
 const (
@@ -21,12 +25,14 @@ const (
 type engineFS struct {
 	vfs.FS
 	memory vfs.FS
+	root   string   // the engine's directory, as an absolute path
+	synced sync.Map // the directories above the replicas' that this process has synced; there are a few hundred
 }
 
-func newEngineFS() *engineFS {
+func newEngineFS(root string) *engineFS {
 	memory := vfs.NewMem()
 	_ = memory.MkdirAll(memoryDir, 0o700) // cannot fail in an empty file system
-	return &engineFS{vfs.Default, memory}
+	return &engineFS{FS: vfs.Default, memory: memory, root: root}
 }
 
 func (fs *engineFS) holder(path string) vfs.FS {
@@ -50,6 +56,25 @@ func (fs *engineFS) MkdirAll(dir string, perm os.FileMode) error {
 		return nil
 	}
 	return fs.FS.MkdirAll(dir, perm)
+}
+
+// Rename gives a snapshot its final name, and first makes the path to the replica's directory durable. The engine
+// syncs a directory's name only right after creating it. If that process was killed in between, a power loss would take
+// the snapshot away while the log still names it.
+func (fs *engineFS) Rename(from, to string) error {
+	if filepath.Ext(to) != "" { // The engine also replaces a file within a snapshot.
+		return fs.FS.Rename(from, to)
+	}
+	for dir := filepath.Dir(filepath.Dir(to)); strings.HasPrefix(dir, fs.root); dir = filepath.Dir(dir) {
+		if _, done := fs.synced.Load(dir); done {
+			continue
+		}
+		if err := datadir.SyncDirectory(dir); err != nil {
+			return err
+		}
+		fs.synced.Store(dir, true)
+	}
+	return fs.FS.Rename(from, to)
 }
 
 // Create implements vfs.FS.

@@ -40,7 +40,7 @@ func testWitnessCatchesUpWithoutATempDir(t *testing.T) {
 }
 
 func TestWitnessSnapshotIsGoneAfterItsReading(t *testing.T) {
-	fs := newEngineFS()
+	fs := newEngineFS(t.TempDir())
 	path := fs.PathJoin(os.TempDir(), witnessSnapshotName+"1")
 	written, err := fs.Create(path)
 	require.NoError(t, err)

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -108,8 +109,9 @@ func (e *engine) nodeHostConfig(dir string, hooks engineHooks) (config.NodeHostC
 		Registerer:        e.cfg.Registerer,
 	})
 	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, e.steps, e.termsSaved, e.withoutBodies}
-	nhc.Expert.FS = newEngineFS()
-	return nhc, err
+	root, unknown := filepath.Abs(dir) // as the engine spells it
+	nhc.Expert.FS = newEngineFS(root)
+	return nhc, errors.Join(err, unknown)
 }
 
 // newNodeHost returns an error where the engine panics, or returns neither a host nor an error.

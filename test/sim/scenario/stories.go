@@ -37,6 +37,24 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// The engine syncs the name of a replica's directory only if it creates that directory. A later start finds the
+	// directory in the page cache, and saves a snapshot there.
+	"killed-while-making-a-directory": func(r *run) {
+		s := plainSettings("F", disk.Strict)
+		s.config.CatchUp.LogEntries = 16
+		u := newUsers(newFleet(r, s))
+		h := u.hosts[0]
+		u.start(h)
+		u.inSync(h, "snapshot-part-1", 0, 2*sec, func() { u.kill(h) })
+		u.open()
+		for range 12 { // The catalog's log is cut.
+			u.awaitQueue(u.plainWorkload())
+		}
+		time.Sleep(2 * sec)
+		u.powerOff(h)
+		u.verify()
+	},
+
 	// A host saves its copy of the catalog before its identity has the fleet's id.
 	"killed-while-forming": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
