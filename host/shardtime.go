@@ -65,8 +65,8 @@ type ShardTime struct {
 	Wall queue.Stamp
 	// Latest is the latest time that may be right. New lives begin there, so a corrected clock shortens none.
 	Latest queue.Stamp
-	// Suspect says that Wall may be far ahead, because the machine has just booted. A delay must not count from Wall then,
-	// or its message would wait for as long as the clock is wrong.
+	// Suspect says that Wall may be far ahead, because the machine has just booted. A delay must not count from Wall
+	// then, or its message would wait for as long as the clock is wrong.
 	Suspect bool
 	// OldLevel is for the caller to set below queue.LevelKeep. A host of an earlier version may then stamp commands,
 	// and such a host keeps up the lead of the shard's clock.

@@ -95,7 +95,9 @@ var (
 
 func memoryCollector(l memory.Limit, g *memory.Gauge, replicationBytes func() int) prometheus.Collector {
 	return prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
-		gauge := func(d *prometheus.Desc, v float64) { out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
+		gauge := func(d *prometheus.Desc, v float64) {
+			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v)
+		}
 		gauge(replicationBytesDesc, float64(replicationBytes()))
 		if l.Bytes != 0 {
 			gauge(memoryLimitDesc, float64(l.Bytes))

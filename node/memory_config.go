@@ -58,8 +58,8 @@ func (c *Config) memoryWarnings() (warnings []string) {
 		{"cold.max_running", float64(c.Cold.MaxRunning), replicaBytes},
 	} {
 		if need := uint64(b.value * b.each); need > limit.Bytes {
-			warnings = append(warnings, fmt.Sprintf("%s: %.0f needs about %d MiB, and the host has %v: lower the value, "+
-				"leave the key out, or give the host more memory", b.key, b.value, need>>20, limit))
+			warnings = append(warnings, fmt.Sprintf("%s: %.0f needs about %d MiB, and the host has %v: lower the "+
+				"value, leave the key out, or give the host more memory", b.key, b.value, need>>20, limit))
 		}
 	}
 	return warnings

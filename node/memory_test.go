@@ -51,8 +51,9 @@ func TestLowMemoryStopsNewWorkAndLetsTheFleetDrain(t *testing.T) {
 		calls := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}
 		defer calls.CloseIdleConnections()
 		publish := func(at *Node) error {
-			_, err := tierqv1connect.NewQueueServiceClient(calls, "http://"+at.APIAddr().String()).Publish(ctx,
-				connect.NewRequest(&tierqv1.PublishRequest{Queue: "q", Messages: []*tierqv1.OutMessage{{Body: []byte("m")}}}))
+			m := &tierqv1.PublishRequest{Queue: "q", Messages: []*tierqv1.OutMessage{{Body: []byte("m")}}}
+			queues := tierqv1connect.NewQueueServiceClient(calls, "http://"+at.APIAddr().String())
+			_, err := queues.Publish(ctx, connect.NewRequest(m))
 			return err
 		}
 

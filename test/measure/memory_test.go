@@ -133,7 +133,8 @@ var memoryLoads = []struct {
 }
 
 // TestMemory fails if a host's resident memory passes its limit, a confirmed message is lost, the quiet queue is
-// refused while the brake is off, or a load alone costs a quorum. With -release it also runs that program, without a limit.
+// refused while the brake is off, or a load alone costs a quorum. With -release it also runs that program,
+// without a limit.
 func TestMemory(t *testing.T) {
 	rig.NeedsProcesses(t)
 	if *memoryFlag == "" {

@@ -34,7 +34,7 @@ type smallFleet struct {
 
 	mu        sync.Mutex
 	peaks     map[uint64]int64 // of resident memory, by host
-	brakes    map[int]int      // times that a process has begun to refuse, by its id
+	brakes    map[int]int      // times that a host has begun to refuse, by its id
 	quiet     []time.Duration  // of the quiet queue's rounds
 	refusals  map[string]int   // of the quiet queue's calls and of the load's, by who and why
 	disturbed bool             // a host has been down, so other refusals than BACKPRESSURE have a reason
@@ -196,6 +196,6 @@ func (f *smallFleet) judge() string {
 	for _, why := range slices.Sorted(maps.Keys(f.refusals)) {
 		refusals = append(refusals, fmt.Sprint(why, " ", f.refusals[why]))
 	}
-	return fmt.Sprintf("%d\t%d\t%d\t%d\t%v\t%s", f.peaks[1]>>20, f.peaks[2]>>20, f.peaks[3]>>20, f.brakes[1]+f.brakes[2],
-		f.quiet[len(f.quiet)*99/100].Round(time.Millisecond), strings.Join(refusals, ", "))
+	return fmt.Sprintf("%d\t%d\t%d\t%d\t%v\t%s", f.peaks[1]>>20, f.peaks[2]>>20, f.peaks[3]>>20,
+		f.brakes[1]+f.brakes[2], f.quiet[len(f.quiet)*99/100].Round(time.Millisecond), strings.Join(refusals, ", "))
 }

@@ -60,7 +60,8 @@ type taken struct {
 }
 
 // Admit says whether a follower may take a Replicate message, and counts the message if so. It may wait for roomWait.
-// applied and committed return the follower's own indexes; committed is called only near a limit, under the pool's lock.
+// applied and committed return the follower's own indexes, under the pool's lock; committed is called only near a
+// limit.
 //
 // Uncommitted entries never cause a refusal: they can be applied only after the follower has taken more.
 func (p *BacklogPool) Admit(b *Backlog, m *raftpb.Message, applied, committed func() uint64) bool {

@@ -66,7 +66,8 @@ func (h *Hold) take(ctx context.Context, p *pool, bytes, buffered, unread int) e
 	if unread = c.unreadInMemory(buffered, unread); c.gate.park(c.conn, unread) {
 		defer c.gate.park(c.conn, -unread)
 		began := time.Now()
-		ok := p.Take(ctx, h.key, bytes, c.fixedBytes+buffered+unread, budget.Patience{Stall: patience, Total: mostPatience - h.waited})
+		left := budget.Patience{Stall: patience, Total: mostPatience - h.waited}
+		ok := p.Take(ctx, h.key, bytes, c.fixedBytes+buffered+unread, left)
 		if h.waited += time.Since(began); ok {
 			return nil
 		}

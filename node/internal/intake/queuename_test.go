@@ -14,7 +14,9 @@ func TestQueueOf(t *testing.T) {
 	} {
 		require.Equal(t, want, string(queueOf([]byte(head), true)), head)
 	}
-	for head, want := range map[string]string{"\x0a\x06orders\x12": "orders", "\x0a\x06cut": "", "\x12\x01a": "", "": ""} {
+	for head, want := range map[string]string{
+		"\x0a\x06orders\x12": "orders", "\x0a\x06cut": "", "\x12\x01a": "", "": "",
+	} {
 		require.Equal(t, want, string(queueOf([]byte(head), false)), head)
 	}
 }

@@ -48,6 +48,7 @@ func TestGoLimit(t *testing.T) {
 		ended, end := context.WithCancel(t.Context())
 		end()
 		defer p.Run(ended, nil)
+		p.goLimit = 0
 		p.limitGo(usage{outside: 300 * mib, code: 60 * mib})
 		return debug.SetMemoryLimit(-1)
 	}

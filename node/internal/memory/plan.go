@@ -21,8 +21,8 @@ type Plan struct {
 	StateWorkers int
 	// Requests is the budget of each of the two gates. A request is copied about ten times on its way to the disks.
 	Requests int
-	// TenantRequests is one tenant's part of Requests. On a small machine that is all, because a quarter would leave too
-	// few requests in flight.
+	// TenantRequests is one tenant's part of Requests. On a small machine that is all, because a quarter would leave
+	// too few requests in flight.
 	TenantRequests int
 	// StreamWindow is what HTTP/2 buffers for each stream, outside the budgets.
 	StreamWindow int

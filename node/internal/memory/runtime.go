@@ -28,8 +28,8 @@ type Process struct {
 	goLimit          int64
 }
 
-// Manage sets the runtime's soft limit for the gauge's limit. The caller must call Run next. store is the store's memory
-// outside Go's heap, and untouched is heap that the process never writes.
+// Manage sets the runtime's soft limit for the gauge's limit. The caller must call Run next. store is the store's
+// memory outside Go's heap, and untouched is heap that the process never writes.
 func Manage(g *Gauge, store, untouched uint64) *Process {
 	if g.limit.Bytes <= smallBytes {
 		limitMalloc()

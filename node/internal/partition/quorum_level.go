@@ -39,9 +39,9 @@ const (
 // quorumLevel is what a host knows of a shard's quorum by what it proposes there, publishes and all other commands: as the leader's host for
 // everybody, elsewhere for the homes that it has. Times are boot times. Safe for concurrent use.
 //
-// Invariants: (1) it becomes read-only only by a proposal older than QuorumAckTimeout that does not wait for its apply only, or on a busy host;
-// (2) it leaves that only by
-// a barrier that committed within barrierWithin, or with the leadership; (3) soft lasts until nothing has lagged for softHold, once it was healthy;
+// Invariants: (1) it becomes read-only only by a proposal older than QuorumAckTimeout that waits neither for its apply
+// only, nor on a busy host; (2) it leaves that only by a barrier that committed within barrierWithin, or with the
+// leadership; (3) soft lasts until nothing has lagged for softHold, once it was healthy;
 // (4) it is cut off only while it is read-only and the last read of the quorum has failed, or no leader has been known for QuorumAckTimeout.
 type quorumLevel struct {
 	// marks reads how far the log is committed and applied here; nil: not known.

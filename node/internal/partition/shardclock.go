@@ -65,13 +65,13 @@ func (p *Partition) needsSureTime() error {
 	return nil
 }
 
-// mayDelay refuses a delay that has no time to count from. The wall clock may be far ahead, and the shard's clock may be
-// as far behind as the machine was off.
+// mayDelay refuses a delay that has no time to count from. The wall clock may be far ahead, and the shard's clock may
+// be as far behind as the machine was off.
 func (p *Partition) mayDelay(delays ...time.Duration) error {
 	if !slices.ContainsFunc(delays, func(d time.Duration) bool { return d > 0 }) || !p.raft.Time().Suspect {
 		return nil
 	}
 	return &code.Error{Code: code.ClockSkew, Effect: code.EffectNone, RetryAfterMs: 500,
-		Text: "the machine has just booted, and its clock is not confirmed, so a delay cannot begin: repeat the call, " +
-			"or give a due time; see RB-17 of the runbook"}
+		Text: "the machine has just booted, and its clock is not confirmed, so a delay cannot begin: repeat the " +
+			"call, or give a due time; see RB-17 of the runbook"}
 }
