@@ -123,6 +123,7 @@ func seeAllTenants(b *browser.Browser) string {
 	require.Regexp(b.T, browser.TokenPattern, token)
 	b.Click("dialog", "Close")
 	b.See(browser.TableNamed("Tokens"), "reader")
+	b.Until("the dialog has been removed", `() => document.querySelector('dialog [role=status]') ? 'its content' : ''`)
 	requireAbsent(b, token)
 	return token
 }
