@@ -40,7 +40,7 @@ func (c *reconciler) reconcileShard(ctx context.Context, p catalog.Placement) er
 		if c.staysCold(p, r) {
 			return nil
 		}
-		if err := c.waker.startNow(ctx, p.Shard); err != nil {
+		if err := c.waker.startNow(ctx, p.Shard, r.ID); err != nil {
 			return err
 		}
 	}

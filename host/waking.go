@@ -17,6 +17,7 @@ import (
 	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -89,7 +90,8 @@ type wake struct {
 	tenant  string
 	needed  task.Bell     // a message has come, so the wake must not wait in line
 	overdue chan struct{} // the start has taken startWithin
-	started chan struct{} // err is valid
+	started chan struct{} // replica and err are valid
+	replica queue.ReplicaID
 	err     error
 	done    chan struct{} // the shard has a leader, or the wait for one is over
 
@@ -161,17 +163,25 @@ func (w *waker) await(ctx context.Context, shard uint64) error {
 	return nil
 }
 
-// startNow starts a replica for the reconciler, and does not wait for a leader.
-func (w *waker) startNow(ctx context.Context, shard uint64) error {
-	k, err := w.begin(shard, byHost)
-	if err != nil {
-		return err
+// startNow starts a replica for the reconciler, and does not wait for a leader. A wake that is under way may be for the
+// replica that this one replaces. The failure of that wake says nothing about this replica, so another wake follows.
+func (w *waker) startNow(ctx context.Context, shard uint64, replica queue.ReplicaID) error {
+	for first := true; ; first = false {
+		k, err := w.begin(shard, byHost)
+		if err != nil {
+			return err
+		}
+		k.needed.Ring()
+		if err := w.tasks.Await(ctx, k.started); err != nil {
+			return err
+		}
+		if k.err == nil || k.replica == replica || !first {
+			return k.err
+		}
+		if err := w.tasks.Await(ctx, k.done); err != nil {
+			return err
+		}
 	}
-	k.needed.Ring()
-	if err := w.tasks.Await(ctx, k.started); err != nil {
-		return err
-	}
-	return k.err
 }
 
 // begin returns the wake of a shard that is under way, or a new one.
@@ -250,7 +260,7 @@ func (w *waker) run(shard uint64, k *wake) {
 		note, _ = w.notes.of(shard, r)
 	}
 	overdue := time.AfterFunc(startWithin, func() { close(k.overdue) })
-	k.err = w.startReplica(ctx, p, r, note)
+	k.replica, k.err = r.ID, w.startReplica(ctx, p, r, note)
 	overdue.Stop()
 	close(k.started)
 	v, runs := w.engine.replicas.Load(shard)

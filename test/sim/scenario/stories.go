@@ -136,6 +136,24 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A replica is replaced while its first start waits for the disk. That start fails, and the next one must not.
+	"rebuilt-during-its-start": func(r *run) {
+		s := plainSettings("FFW", disk.Strict)
+		s.config.Cold, s.syncTime, s.latency = coolsAtOnce, 300*time.Microsecond, 100*time.Microsecond
+		u, _ := withMessages(r, s)
+		for _, h := range slices.Repeat(u.fullHosts(), 6) {
+			h.Drive.Hung = true
+			time.Sleep(3 * sec)
+			q := u.awaitQueue(workload{consumer: streaming, spec: client.QueueSpec{Partitions: 1}})
+			u.send(q, 1)
+			u.rebuild(q, h)
+			time.Sleep(sec + u.upTo(5*sec))
+			u.mendDisk(h)
+			u.awaitMoves()
+		}
+		u.verify()
+	},
+
 	// A leader with a wrong clock cannot give a new partition its options, so the consumer comes before the key order.
 	"consumer-before-options": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
