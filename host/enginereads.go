@@ -12,12 +12,15 @@ import (
 )
 
 // The engine reads the log for each of its replicas in one pass, and keeps all that it has read until the pass ends.
-// Most of those bodies are never used. The engine's two limits differ by a byte, so a read shows what it is for.
+// Most of those bodies are never used. The engine's limits differ, so a read shows what it is for.
 const (
 	// offerBytes is the most that the engine reads at once for a follower that lags. A larger entry goes alone.
 	offerBytes = applyBytes + 1
 	// applyBytes is the same for entries on their way to the state machine.
 	applyBytes = 4 << 20
+	// termBytes is the limit of a read that wants only an entry's term. A replica that has just started has no entry in
+	// memory, so each of its votes and log lines would read a whole record, while all other shards wait.
+	termBytes = 0
 
 	// After passOfferBytes in one pass, each further offer reads only shortOfferBytes. A long pass would delay the
 	// heartbeats of all shards.
@@ -33,6 +36,8 @@ type bodilessLog struct {
 	committed func(shard, replica uint64) uint64
 	// opened returns the index that a replica's state had when the engine opened it, or 0.
 	opened func(shard, replica uint64) uint64
+	// term returns the term of an entry without reading its body, or 0 if the entry must be read.
+	term func(shard, replica, index uint64) (uint64, error)
 
 	offered atomic.Uint64 // bytes that were read for followers since the last save, which ends each pass
 }
@@ -46,6 +51,11 @@ func (l *bodilessLog) SaveRaftState(updates []raftpb.Update, worker uint64) erro
 // IterateEntries implements raftio.ILogDB. The returned size includes the bodies that are left out.
 func (l *bodilessLog) IterateEntries(into []raftpb.Entry, size, shard, replica, low, high, maxSize uint64,
 ) ([]raftpb.Entry, uint64, error) {
+	if maxSize == termBytes && high == low+1 {
+		if term, err := l.term(shard, replica, low); term != 0 || err != nil {
+			return append(into, raftpb.Entry{Index: low, Term: term}), size, err
+		}
+	}
 	if maxSize == offerBytes && shard != catalog.ShardID {
 		return l.readOffer(into, size, shard, replica, low, high)
 	}
@@ -106,6 +116,12 @@ func (e *engine) withoutBodies(log raftio.ILogDB) raftio.ILogDB {
 				return v.(*running).opened.Load()
 			}
 			return 0
+		},
+		term: func(shard, replica, index uint64) (uint64, error) {
+			if own := e.raftLog.Load(); own != nil {
+				return own.EntryTerm(shard, replica, index)
+			}
+			return 0, nil
 		},
 	}
 }

@@ -30,6 +30,21 @@ func (l largeLog) IterateEntries(list []raftpb.Entry, size, _, _, low, high, max
 	return list, size, nil
 }
 
+func TestEngineReadsNoBodyForATerm(t *testing.T) {
+	log := &bodilessLog{
+		ILogDB: largeLog{body: []byte("read")},
+		term:   func(_, _, index uint64) (uint64, error) { return map[uint64]uint64{7: 5}[index], nil },
+	}
+	for index, want := range map[uint64]raftpb.Entry{
+		7: {Index: 7, Term: 5},
+		8: {Index: 8, Term: 3, Cmd: []byte("read")}, // The index of the log does not know this term.
+	} {
+		entries, _, err := log.IterateEntries(nil, 0, catalog.FirstQueueShard, 1, index, index+1, termBytes)
+		require.NoError(t, err)
+		require.Equal(t, []raftpb.Entry{want}, entries)
+	}
+}
+
 func TestEngineReadsKeepOnlyNeededBodies(t *testing.T) {
 	const shard, committed, opened = catalog.FirstQueueShard, 4, 3
 	log := &bodilessLog{

@@ -404,6 +404,7 @@ func (b *batch) encodeSpan(r *replica, typ recordType, ents []raftpb.Entry, add 
 		first: ents[0].Index, count: uint64(len(ents))})
 	b.entries = true
 	s := span{first: ents[0].Index, count: uint32(len(ents)), off: off, size: size, seg: b.seg, aux: b.cacheID}
+	s.term = commonTerm(ents)
 	r.pinSpan(&s)
 	add(s)
 }

@@ -611,11 +611,10 @@ func (l *Log) LastEntry(shardID, replicaID uint64) (index, term uint64, err erro
 	case !ok:
 		return 0, 0, nil
 	case r.Last > r.SnapshotIndex:
-		ents, _, err := l.IterateEntries(nil, 0, shardID, replicaID, r.Last, r.Last+1, 1)
-		if err != nil || len(ents) == 0 { // removed since
+		if term, err = l.EntryTerm(shardID, replicaID, r.Last); term == 0 { // removed since
 			return 0, 0, err
 		}
-		return ents[0].Index, ents[0].Term, nil
+		return r.Last, term, nil
 	}
 	s, err := l.GetSnapshot(shardID, replicaID)
 	return s.Index, s.Term, err

@@ -250,6 +250,9 @@ func viewOf(l raftio.ILogDB, k replicaKey) (view, error) {
 			err = fmt.Errorf("%v: %d entries from %d, want up to %d", k, len(v.entries), v.first, last)
 		}
 	}
+	if own, ok := l.(*Log); ok && err == nil {
+		err = sameTerms(own, k, v.entries)
+	}
 	return v, err
 }
 

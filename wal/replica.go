@@ -18,6 +18,7 @@ type span struct {
 	count uint32
 	off   uint32   // of the record in seg
 	size  uint32   // of the record
+	term  uint32   // of all its entries; 0 if they differ, if it is not known yet, and for a run
 	seg   *segment // nil for a run
 	aux   uint64   // id of the cached batch; the term, for a run
 }
