@@ -31,9 +31,12 @@ func TestSizesFollowTheLimit(t *testing.T) {
 	}, PlanFor(Limit{}))
 	require.Equal(t, PlanFor(Limit{}), PlanFor(Limit{Bytes: 8 << 30}))
 	require.Equal(t, PlanFor(Limit{Bytes: LeastBytes}), PlanFor(Limit{Bytes: 1}))
+	for limit, want := range map[uint64]int64{256: 8, 512: 16, 768: 32, 1024: 48, 1280: 64, 1536: 64} {
+		require.Equal(t, want*mib, PlanFor(Limit{Bytes: limit * mib}).MemTable, "the memtable at %d MiB", limit)
+	}
 
 	// The caches and the budgets, with ten copies of each request at one gate, stay below the brake.
-	for _, bytes := range []uint64{LeastBytes, 512 * mib, 1 << 30, 3 << 30, 8 << 30} {
+	for _, bytes := range []uint64{LeastBytes, 512 * mib, 768 * mib, 1 << 30, 1280 * mib, 3 << 30, 8 << 30} {
 		l := Limit{Bytes: bytes}
 		p := PlanFor(l)
 		sum := p.BlockCache + 3*p.MemTable + p.LogCache + p.LogIndex + p.Replication + p.DedupFilters +

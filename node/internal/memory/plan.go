@@ -36,8 +36,11 @@ func PlanFor(l Limit) Plan {
 		}
 		return min(int64(min(max(l.Bytes, LeastBytes), 1<<50))/divisor, most)
 	}
+	// The memtable's share doubles for the memory above 512 MiB, because no other size matters as much for throughput:
+	// half of its cap means a fifth less with large bodies.
+	memTable := max(share(32, 64*mib), share(16, 80*mib)-16*mib)
 	return Plan{
-		MemTable: share(32, 64*mib), BlockCache: share(16, 64*mib),
+		MemTable: memTable, BlockCache: share(16, 64*mib),
 		LogCache: share(32, 64*mib), LogIndex: share(32, 40*mib),
 		Replication:  share(16, 256*mib),
 		DedupFilters: share(32, 64*mib),
