@@ -128,6 +128,38 @@ func TestSmallHostDeliversLargeMessagesOnceToManyReceives(t *testing.T) {
 	})
 }
 
+func TestSmallHostLimitsTheRateOfVeryLargePublishes(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		d, ctx := devFleet(t, func(c *Config) { c.MemoryBytes = 512 << 20 })
+		at := d.Nodes[0].APIAddr().String()
+		c, err := client.New(client.Options{Addrs: []string{at}})
+		require.NoError(t, err)
+		defer func() { _ = c.Close(ctx) }()
+		require.NoError(t, c.EnsureQueue(ctx, "q", client.QueueSpec{Partitions: 1, MaxBodyBytes: 15 << 20}))
+		calls := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}
+		defer calls.CloseIdleConnections()
+		// No such queue exists, so an admitted request is answered at once, and takes no time of the store.
+		publish := func(bytes int, options ...connect.ClientOption) error {
+			m := &tierqv1.PublishRequest{Queue: "none", Messages: []*tierqv1.OutMessage{{Body: make([]byte, bytes)}}}
+			queues := tierqv1connect.NewQueueServiceClient(calls, "http://"+at, options...)
+			_, err := queues.Publish(ctx, connect.NewRequest(m))
+			return err
+		}
+
+		require.Equal(t, code.UnknownQueue, refusal.Of(publish(9<<20)).Code)
+		for _, options := range [][]connect.ClientOption{nil, {connect.WithSendGzip()}} {
+			fleettest.Await(t, func() bool {
+				err = publish(9<<20, options...)
+				return refusal.Of(err).Code == code.Backpressure
+			})
+			require.ErrorContains(t, err, "one publish of more than 8 MiB each second")
+			require.Equal(t, code.UnknownQueue, refusal.Of(publish(7<<20, options...)).Code)
+		}
+		_, err = c.Publish(ctx, "q", client.Message{Body: make([]byte, 9<<20)})
+		require.NoError(t, err, "the client repeats the publish until it is admitted")
+	})
+}
+
 func TestMemoryInTheConfiguration(t *testing.T) {
 	require.ErrorContains(t, (&Config{MemoryBytes: 512}).Validate(), "memory_bytes: 512: use 128MiB")
 	require.Empty(t, (&Config{MemoryBytes: 512 << 20}).memoryWarnings(), "the default bounds are no cause")

@@ -28,6 +28,7 @@ func (n *Node) openGates() (public, forwarded *intake.Gate) {
 	if o.Bytes == 0 {
 		o.Bytes, o.TenantBytes = n.plan.Requests, n.plan.TenantRequests
 	}
+	o.Oversize = intake.NewOversizeLimiter(n.plan.Oversize)
 	o.RefusePublish = func() *code.Error {
 		if n.cfg.memory.gauge.IsLow() {
 			return memory.Refusal(n.id, "publishes")

@@ -49,10 +49,10 @@ var memoryLoads = []struct {
 		require.NoError(f.T, f.admin.EnsureQueue(f.T.Context(), "largest", spec))
 		f.create("largest", 4)
 		stop := f.producers(8, int(spec.MaxBodyBytes), "largest")
-		<-time.After(loadTime / 2)
+		<-time.After(loadTime)
 		stop()
 		f.drain(6, "largest")
-		return "bodies of 15 MiB"
+		return fmt.Sprintf("%d bodies of 15 MiB", f.ledger.storedBytes.Load()/int64(spec.MaxBodyBytes))
 	}},
 	{"backlog", func(f *smallFleet) string {
 		f.create("backlog", 4)

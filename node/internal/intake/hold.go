@@ -21,7 +21,9 @@ type Hold struct {
 	answer int // charged to the pool of answers
 	waited time.Duration
 	served bool
-	others atomic.Int32 // users of the request beside the owner; -1 after the last user
+	// oversize says that the gate's OversizeLimiter has admitted the message.
+	oversize bool
+	others   atomic.Int32 // users of the request beside the owner; -1 after the last user
 }
 
 // resize sets the charge to the fixed one plus bytes. buffered is the memory that the message occupies so far, and

@@ -71,6 +71,8 @@ type Options struct {
 	StreamWindow int
 	// RefusePublish, if not nil, may return a refusal for each publish before its body is read.
 	RefusePublish func() *code.Error
+	// Oversize, if not nil, limits the rate of very large publishes.
+	Oversize *OversizeLimiter
 	// Peer marks the gate of forwarded calls. Their connection carries all tenants and the hosts' reports, so a
 	// request with unread bytes never waits there.
 	Peer bool
@@ -81,6 +83,7 @@ type Gate struct {
 	peer          bool
 	window        int
 	refusePublish func() *code.Error
+	oversize      *OversizeLimiter
 	remote        remoteReceives
 	// Large requests cannot hold up small ones, and publishes cannot hold up the settles that make room in a queue.
 	large, publishes, calls, answers pool
@@ -119,7 +122,7 @@ func NewGate(o Options) *Gate {
 	share := cmp.Or(o.TenantBytes, size/4)
 	return &Gate{
 		peer: o.Peer, window: cmp.Or(o.StreamWindow, defaultWindow), refusePublish: o.RefusePublish,
-		descs: newDescs(o.Peer), parked: map[string]int{},
+		descs: newDescs(o.Peer), parked: map[string]int{}, oversize: o.Oversize,
 		remote:    remoteReceives{queues: map[budget.Key]*remoteQueue{}},
 		large:     pool{Pool: budget.NewPool(size/2, share/2), name: "large"},
 		publishes: pool{Pool: budget.NewPool(size/4, share/4), name: "publishes"},

@@ -65,6 +65,9 @@ func (c *Call) receive(ctx context.Context, h *Hold, msg proto.Message) error {
 		}
 		defer b.free()
 	}
+	if err := h.admitSize(len(b.data)); err != nil { // The size of a chunked or compressed message is known only now.
+		return err
+	}
 	return c.decode(ctx, h, b.data, msg)
 }
 
@@ -147,6 +150,9 @@ func (c *Call) readExactly(ctx context.Context, h *Hold, size int64) (*buffer, e
 		return nil, c.fail(err)
 	}
 	c.skip -= int64(len(head))
+	if err := h.admitSize(int(size)); err != nil {
+		return nil, err
+	}
 	if err := h.resize(ctx, int(size), 0, int(c.skip)); err != nil {
 		return nil, err
 	}

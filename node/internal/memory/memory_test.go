@@ -35,6 +35,10 @@ func TestSizesFollowTheLimit(t *testing.T) {
 		require.Equal(t, want*mib, PlanFor(Limit{Bytes: limit * mib}).MemTable, "the memtable at %d MiB", limit)
 	}
 
+	for limit, want := range map[uint64]int{128: 8, 512: 8, 768: 12, 1024: 0} {
+		require.Equal(t, want*mib, PlanFor(Limit{Bytes: limit * mib}).Oversize, "oversize at %d MiB", limit)
+	}
+
 	// The caches and the budgets, with ten copies of each request at one gate, stay below the brake.
 	for _, bytes := range []uint64{LeastBytes, 512 * mib, 768 * mib, 1 << 30, 1280 * mib, 3 << 30, 8 << 30} {
 		l := Limit{Bytes: bytes}

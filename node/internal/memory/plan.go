@@ -26,6 +26,9 @@ type Plan struct {
 	TenantRequests int
 	// StreamWindow is what HTTP/2 buffers for each stream, outside the budgets.
 	StreamWindow int
+	// Oversize is the size of a publish above which its rate is limited, or 0 if no publish is too large for the limit.
+	// Up to 25 copies of such bodies exist at once.
+	Oversize int
 }
 
 // PlanFor divides a limit. Each size has a cap, above which more memory gains nothing. No limit gives the caps.
@@ -39,6 +42,10 @@ func PlanFor(l Limit) Plan {
 	// The memtable's share doubles for the memory above 512 MiB, because no other size matters as much for throughput:
 	// half of its cap means a fifth less with large bodies.
 	memTable := max(share(32, 64*mib), share(16, 80*mib)-16*mib)
+	oversize := 0
+	if l.Bytes != 0 && l.Bytes < 1<<30 {
+		oversize = int(max(l.Bytes/64, 8*mib))
+	}
 	return Plan{
 		MemTable: memTable, BlockCache: share(16, 64*mib),
 		LogCache: share(32, 64*mib), LogIndex: share(32, 40*mib),
@@ -48,6 +55,7 @@ func PlanFor(l Limit) Plan {
 		Merge:        share(64, 64*mib),
 		StateWorkers: int(share(32*mib, 64)),
 		StreamWindow: int(share(2048, mib)),
+		Oversize:     oversize,
 	}
 }
 

@@ -26,6 +26,9 @@ type Process struct {
 	// store is the most that the store should take outside Go's heap, and untouched is heap that takes no memory.
 	store, untouched uint64
 	goLimit          int64
+	// outsidePeak is the recent peak of the C library's memory, and halves in about 4 s. The store's buffers for large
+	// bodies come and go faster than the collector could make room for them.
+	outsidePeak uint64
 }
 
 // Manage sets the runtime's soft limit for the gauge's limit. The caller must call Run next. store is the store's
@@ -77,7 +80,8 @@ func (p *Process) limitGo(u usage) {
 		return
 	}
 	share := max(limit.Bytes, LeastBytes) / 100 * residentPercent
-	want := min(givenGoLimit(), int64(share-min(u.outside+u.code, share/2)+p.untouched))
+	p.outsidePeak = max(u.outside, p.outsidePeak-p.outsidePeak/64)
+	want := min(givenGoLimit(), int64(share-min(p.outsidePeak+u.code, share/2)+p.untouched))
 	if step := int64(share / 64); want < p.goLimit-step || want > p.goLimit+step {
 		p.goLimit = want
 		debug.SetMemoryLimit(want)
