@@ -12,6 +12,9 @@ const (
 	busyBytes = 8 << 20
 	// updateBytes is what each save of a replica counts as beside its entries, so many small commands are load too.
 	updateBytes = 4 << 10
+	// startBytes is what the start of a replica counts as. It writes next to nothing, but opening its state and
+	// electing its leader take about as much CPU as a write of this size.
+	startBytes = 256 << 10
 )
 
 // writeLoad sums what the engine has saved in each of the last seconds. The zero value is ready, and safe for
@@ -50,5 +53,5 @@ func (l *writeLoad) advanceLocked(now time.Duration) {
 	l.second = max(l.second, second)
 }
 
-// Busy says whether this host has lately written so much that its load may explain a late commit.
+// Busy says whether this host has lately written, or started replicas, so much that its load may explain a late commit.
 func (h *RaftHost) Busy() bool { return h.engine.steps.load.isHigh(h.tasks.Uptime()) }

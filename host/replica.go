@@ -185,6 +185,8 @@ func (r *runner) callEngine(p catalog.Placement, own catalog.Replica, run *runni
 	if err != nil {
 		return fmt.Errorf("start replica %d of shard %d: %w", own.ID, p.Shard, err)
 	}
+	steps := r.engine.steps
+	steps.load.add(steps.now(), nil, startBytes)
 	return nil
 }
 

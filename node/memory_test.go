@@ -170,3 +170,17 @@ func TestMemoryInTheConfiguration(t *testing.T) {
 			"leave the key out, or give the host more memory",
 	}, (&Config{MemoryBytes: 256 << 20, Bounds: Bounds{MaxStreams: 12_000, MaxLeases: 1000}}).memoryWarnings())
 }
+
+func TestStartingManyReplicasCountsAsLoad(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		d, ctx := devFleet(t, func(*Config) {})
+		c, err := client.New(client.Options{Addrs: []string{d.Nodes[0].APIAddr().String()}})
+		require.NoError(t, err)
+		defer func() { _ = c.Close(ctx) }()
+		require.NoError(t, c.EnsureQueue(ctx, "few", client.QueueSpec{Partitions: 4}))
+		require.False(t, d.Nodes[0].raft.Busy())
+		require.NoError(t, c.EnsureQueue(ctx, "many", client.QueueSpec{Partitions: 48}))
+		fleettest.Await(t, d.Nodes[0].raft.Busy)
+		fleettest.Await(t, func() bool { return !d.Nodes[0].raft.Busy() })
+	})
+}

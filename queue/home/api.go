@@ -68,6 +68,9 @@ type Options struct {
 	Siblings Siblings
 	// UntilBeat returns how long patient acks should wait for the host's other small commands. Nil means no wait.
 	UntilBeat func() time.Duration
+	// Busy says whether the host's load may explain a late ReadIndex. A receive then gets an empty answer and no error,
+	// until the reads have failed for 3 s. It must not block, or call the keeper. Nil means never.
+	Busy func() bool
 	// OnReadFailed hears of each failed read of the state. It must not block, or call the keeper. May be nil.
 	OnReadFailed func(error)
 	// OnEvicted hears of each bucket of a key that a group forgets before it is full. It must not block, or call the

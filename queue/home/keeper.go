@@ -42,9 +42,10 @@ type Keeper struct {
 	readPause time.Duration
 	readErr   error // why the last read failed; nil: it completed
 	readBegun time.Duration
-	readEnd   func()      // ends the read that is on its way
-	readAnew  bool        // and it is to be asked again at once
-	retry     *time.Timer // tries the first read again
+	askedAt   time.Duration // when the first read after the last completed one began
+	readEnd   func()        // ends the read that is on its way
+	readAnew  bool          // and it is to be asked again at once
+	retry     *time.Timer   // tries the first read again
 	retryIn   time.Duration
 	groups    map[queue.GroupID]*group
 	names     map[string]*group
@@ -217,6 +218,9 @@ func (k *Keeper) wantRead() (again time.Duration) {
 	r := k.lease.Begin(now)
 	ctx, end := context.WithTimeout(k.ctx, k.lease.length) // a later answer grants nothing
 	k.readBegun, k.readEnd = now, end
+	if k.readErr == nil {
+		k.askedAt = now
+	}
 	k.mu.Unlock()
 	go func() {
 		defer k.wg.Done()
@@ -275,6 +279,19 @@ func (k *Keeper) readFailure() error {
 		return code.New(code.NoLeader, "no quorum has answered for %v", k.o.Boot()-k.readBegun)
 	}
 	return k.readErr
+}
+
+// busyReadTimeout is how long the load of a host excuses reads without an answer.
+const busyReadTimeout = 3 * time.Second
+
+// loadExplainsReads says whether reads are late or fail, and the host's load may be the only cause.
+func (k *Keeper) loadExplainsReads() bool {
+	if k.o.Busy == nil || k.readFailure() == nil || !k.o.Busy() {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.o.Boot()-k.askedAt < busyReadTimeout
 }
 
 // LeaderKnown says that the shard has a leader as this replica knows it: if the first read has not completed, it is asked

@@ -536,3 +536,29 @@ func TestReceiptFromBeforeARecovery(t *testing.T) {
 		require.Equal(t, []code.Code{code.OK}, ack(t, k, d.Receipt))
 	})
 }
+
+func TestLoadExcusesLateReadsForAWhile(t *testing.T) {
+	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+		a := r.replicas[0]
+		serving(t, r, queue.GroupConfig{}, 1)
+		pass(5 * time.Second) // The home lease ends.
+		receive := func(req ReceiveRequest) error {
+			req.Wait = 700 * time.Millisecond
+			got, err := k.Receive(within(time.Minute), "g", req)
+			require.Empty(t, got)
+			return err
+		}
+		a.setCut(true)
+		began := r.boot()
+		require.Equal(t, code.NoLeader, refusal(t, receive(ReceiveRequest{})), "an idle host has no excuse")
+		a.busy.Store(true)
+		require.NoError(t, receive(ReceiveRequest{}))
+		require.Equal(t, code.Unavailable, refusal(t, receive(ReceiveRequest{Conclusive: true})))
+		require.NoError(t, receive(ReceiveRequest{}))
+		require.Less(t, r.boot()-began, busyReadTimeout)
+		require.Equal(t, code.NoLeader, refusal(t, receive(ReceiveRequest{})), "the excuse has ended")
+
+		a.setCut(false)
+		require.Len(t, get(t, k, ReceiveRequest{Wait: 5 * time.Second}), 1)
+	})
+}

@@ -51,6 +51,7 @@ type fakeReplica struct {
 	seen  []queue.Command // everything proposed here
 	at    []time.Duration // when
 	reads atomic.Int64    // ReadIndexes asked here
+	busy  atomic.Bool
 }
 
 type fate int
@@ -97,7 +98,7 @@ func (p *fakeReplica) open() *Keeper {
 	k, err := NewKeeper(Options{
 		Shard: 7, Self: p.id, Reader: p.state, Propose: p.propose, ReadIndex: p.readIndex,
 		Stamp: p.stamp, Boot: p.raft.boot, ReceiptKey: []byte("0123456789abcdef"), ProposeTimeout: time.Second,
-		Rand: func() uint64 { return 0 },
+		Rand: func() uint64 { return 0 }, Busy: p.busy.Load,
 	})
 	require.NoError(p.raft.t, err)
 	p.raft.mu.Lock()

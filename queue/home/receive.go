@@ -254,7 +254,9 @@ func (g *group) reason(w *waiter) error {
 	case paused:
 		return code.New(code.GroupPaused, "group %q or its queue is paused: resume it", g.info.Name)
 	case gated:
-		return g.gateReason()
+		if !g.k.loadExplainsReads() {
+			return g.gateReason()
+		}
 	case noToken:
 		return g.tokenFailure()
 	case unreadable:

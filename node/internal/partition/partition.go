@@ -200,6 +200,7 @@ func Open(o Options) (*Partition, error) {
 		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
 		Siblings:     o.Siblings,
+		Busy:         o.Raft.Busy,
 		OnEvicted:    o.Metrics.evicted.Inc,
 		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
 	})
