@@ -56,10 +56,10 @@ func (s *Server) Front(next http.Handler) http.Handler {
 	})
 }
 
-// asksForUpgrade follows RFC 9110, section 7.8.
 // Carries reports whether a request that a handler has got came on a lean connection. HTTP/2 has no header Upgrade.
 func Carries(r *http.Request) bool { return r.ProtoMajor == 2 && lists(r.Header, "Upgrade", protocol) }
 
+// asksForUpgrade follows RFC 9110, section 7.8.
 func asksForUpgrade(r *http.Request) bool {
 	return r.ProtoMajor == 1 && r.ProtoMinor >= 1 &&
 		lists(r.Header, "Connection", "Upgrade") && lists(r.Header, "Upgrade", protocol)
