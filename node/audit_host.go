@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -189,20 +188,6 @@ func (h auditHost) Evidence(shard uint64) ([]byte, error) { return h.n.raft.Evid
 
 // auditSnapshot implements swarm.Snapshot.
 type auditSnapshot struct{ *store.Snapshot }
-
-func (s auditSnapshot) Scan(from []byte, yield func(key, value []byte) error) error {
-	it, err := s.NewIter(from, nil)
-	if err != nil {
-		return err
-	}
-	for ok := it.First(); ok; ok = err == nil && it.Next() {
-		var value []byte
-		if value, err = it.Value(); err == nil {
-			err = yield(it.Key(), value)
-		}
-	}
-	return cmp.Or(err, it.Err(), it.Close())
-}
 
 func (s auditSnapshot) CheckInvariants(pace swarm.Pace) (broken string, err error) {
 	err = queue.CheckSnapshot(s.Snapshot, pace)
