@@ -225,6 +225,9 @@ func (f *smallFleet) awaitLevel(h *rig.Host, queues []string) {
 	}))
 }
 
+// backUp saves gigabytes beside the other loads, which takes longer than Fleet.Command allows.
 func (f *smallFleet) backUp() {
-	f.Command(f.Hosts[0], "backup", "run", filepath.Join(f.Dir, "backups"))
+	dir := filepath.Join(f.Dir, "backups")
+	r := rig.CLI(f.T, 11*time.Minute, nil, "backup", "run", dir, "--addr", f.Hosts[0].API, "--timeout", "10m")
+	require.Zero(f.T, r.Exit, r.Stderr)
 }
