@@ -36,9 +36,16 @@ var memoryLoads = []struct {
 		return fmt.Sprintf("%.0f MiB/s", stored)
 	}},
 	{"overload", func(f *smallFleet) string {
+		// Each flood gets a new fleet. In one fleet the later flood reads more, whichever it is.
+		var fewRate, fewRead float64
+		f.T.Run("four producers", func(t *testing.T) {
+			few := startSmallFleet(t, int(f.limit>>20), f.Hosts[0].Program)
+			defer few.judge()
+			few.create("flood", 4)
+			fewRate, fewRead = few.flood(4)
+			few.drain(6, "flood")
+		})
 		f.create("flood", 4)
-		fewRate, fewRead := f.flood(4)
-		f.drain(6, "flood")
 		manyRate, manyRead := f.flood(100)
 		f.drain(6, "flood")
 		return fmt.Sprintf("100 producers beside 4: %.2f x the rate of %.0f MiB/s, %.2f x the %.2f bytes read",
