@@ -20,8 +20,8 @@ type MemoryConfig struct {
 	ReplicationBytes int64
 	// DedupFilterBytes bounds the Bloom filters of dedup ids, in the whole process. Defaults to 64 MiB.
 	DedupFilterBytes int64
-	// StateWorkers is how many whole states are read, installed or opened at once. Each takes about 4 MiB. Defaults to
-	// 64. Must be at least 4.
+	// StateWorkers is how many whole states are read, installed or opened at once. Each takes about 4 MiB. Half as
+	// many, and at least 8, are received at once. Defaults to 64. Must be at least 4.
 	StateWorkers int
 	// IsLow says whether the host is near its memory limit. The host then tells the other hosts, starts fewer cold
 	// replicas, and stops idle replicas sooner. It must not block. May be nil: never.

@@ -55,7 +55,10 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 	gate := &gatekeeper{self: t.cfg.HostID, fleet: t.roster.FleetName, deployment: nhc.GetDeploymentID(), log: t.log}
 	requests = gate.messages(t.copies.readMarks(t.paceMessages(t.waker.messages(t.sleep.messages(requests)))))
 	chunks = gate.chunks(t.inbound.chunks(t.copies.noteInstalls(chunks)))
-	var wire raftnet.Wire
+	var wire interface {
+		raftnet.Wire
+		LimitStreams(n int)
+	}
 	if t.cfg.TLS == nil {
 		wire = raftnet.NewPlain(nhc.GetListenAddress(), t.log, requests, chunks)
 	} else {
@@ -65,6 +68,8 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 		}, requests, chunks)
 	}
 	wire.SetScreen(gate.screen)
+	// There is always room for the states of two hosts, so that none waits in a fleet of three.
+	wire.LimitStreams(max(t.cfg.Memory.StateWorkers/2, 2*statesAtOnce))
 	var under raftio.ITransport = wire
 	if t.cfg.Faults != nil {
 		under = t.cfg.Faults.Raft(t.cfg.HostID, under, t.roster.Book().HostAt)

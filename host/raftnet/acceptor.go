@@ -19,6 +19,8 @@ type acceptor struct {
 	// serve takes what comes by a connection until that ends, and returns why; nil at its orderly end. It may close it.
 	serve  func(c net.Conn) error
 	screen Screen // may be nil
+	// streams has a token for each snapshot that is being received. It is nil if there is no limit.
+	streams chan struct{}
 
 	ctx    context.Context // ends with close
 	cancel context.CancelFunc

@@ -89,7 +89,7 @@ func (t *Transport) dial(ctx context.Context, target string) (*link, error) {
 // wait reads what comes back: the answer to kindEnd, or nothing until the end.
 func (l *link) wait() {
 	defer close(l.lost)
-	k, _, err := readFrame(l.c, nil, func(bool) error { return nil })
+	k, _, err := readFrame(l.c, nil, func(bool) error { return nil }, nil)
 	switch {
 	case err == nil && k != kindEnded:
 		l.why = fmt.Errorf("%w: kind %d as an answer", ErrBadFrame, k)

@@ -100,7 +100,10 @@ func parseHeader(b []byte) (k kind, length int, sum uint32, err error) {
 
 // readFrame reads one frame. The payload is in buf where it fits, and valid until buf is used again. before is called before each
 // read of up to pieceBytes, to set a deadline; begun is false for the first byte, which may be long in coming.
-func readFrame(r io.Reader, buf []byte, before func(begun bool) error) (k kind, payload []byte, err error) {
+// admit, if it is not nil, is called before the payload of a chunk is read, and may wait.
+func readFrame(
+	r io.Reader, buf []byte, before func(begun bool) error, admit func(length int) error,
+) (k kind, payload []byte, err error) {
 	var header [headerBytes]byte
 	if err := before(false); err != nil {
 		return 0, nil, err
@@ -115,6 +118,9 @@ func readFrame(r io.Reader, buf []byte, before func(begun bool) error) (k kind, 
 		return 0, nil, cut(err)
 	}
 	k, length, sum, err := parseHeader(header[:])
+	if err == nil && k == kindChunk && admit != nil {
+		err = admit(length)
+	}
 	if err != nil {
 		return 0, nil, err
 	}

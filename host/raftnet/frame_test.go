@@ -38,17 +38,17 @@ func TestGoldenFrames(t *testing.T) {
 	require.Equal(t, goldenEndFrame, hex.EncodeToString(end[:]))
 
 	stream := bytes.NewReader(append(append([]byte{}, frame...), end[:]...))
-	k, payload, err := readFrame(stream, nil, anyTime)
+	k, payload, err := readFrame(stream, nil, anyTime, nil)
 	require.NoError(t, err)
 	require.Equal(t, kindBatch, k)
 	var got raftpb.MessageBatch
 	require.NoError(t, decode(&got, payload))
 	require.Equal(t, "hello", string(got.Requests[0].Entries[0].Cmd))
-	k, payload, err = readFrame(stream, payload, anyTime)
+	k, payload, err = readFrame(stream, payload, anyTime, nil)
 	require.NoError(t, err)
 	require.Equal(t, kindEnd, k)
 	require.Empty(t, payload)
-	_, _, err = readFrame(stream, nil, anyTime)
+	_, _, err = readFrame(stream, nil, anyTime, nil)
 	require.Equal(t, io.EOF, err)
 }
 
@@ -60,11 +60,11 @@ func TestDamagedFrames(t *testing.T) {
 	for bit := range len(frame) * 8 {
 		bad := bytes.Clone(frame)
 		bad[bit/8] ^= 1 << (bit % 8)
-		_, _, err := readFrame(bytes.NewReader(bad), nil, anyTime)
+		_, _, err := readFrame(bytes.NewReader(bad), nil, anyTime, nil)
 		require.ErrorIs(t, err, ErrBadFrame, "bit %d", bit)
 	}
 	for n := 1; n < len(frame); n++ {
-		_, _, err := readFrame(bytes.NewReader(frame[:n]), nil, anyTime)
+		_, _, err := readFrame(bytes.NewReader(frame[:n]), nil, anyTime, nil)
 		require.Equal(t, io.ErrUnexpectedEOF, err, "%d bytes", n)
 	}
 }
@@ -84,11 +84,11 @@ func TestBoundedFrames(t *testing.T) {
 		"too long": header(1, 0, maxPayloadBytes+1), "kind 0": header(0, 0, 1), "kind 5": header(5, 0, 1),
 		"empty batch": header(1, 0, 0), "full end": header(3, 0, 1), "reserved": header(1, 1, 1),
 	} {
-		_, _, err := readFrame(bytes.NewReader(h), nil, anyTime)
+		_, _, err := readFrame(bytes.NewReader(h), nil, anyTime, nil)
 		require.ErrorIs(t, err, ErrBadFrame, name)
 	}
 	// A header that lies costs no more memory than a piece.
-	_, payload, err := readFrame(bytes.NewReader(header(1, 0, maxPayloadBytes)), make([]byte, 0, 8), anyTime)
+	_, payload, err := readFrame(bytes.NewReader(header(1, 0, maxPayloadBytes)), make([]byte, 0, 8), anyTime, nil)
 	require.Equal(t, io.ErrUnexpectedEOF, err)
 	require.Nil(t, payload)
 	_, err = encode(nil, kindBatch, nil, maxPayloadBytes+1)
@@ -105,7 +105,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add(header(3, 0, 0))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := bytes.NewReader(data)
-		k, payload, err := readFrame(r, nil, anyTime)
+		k, payload, err := readFrame(r, nil, anyTime, nil)
 		if err != nil {
 			require.True(t, errors.Is(err, ErrBadFrame) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
 			require.LessOrEqual(t, cap(payload), 2*len(data)+2*pieceBytes)

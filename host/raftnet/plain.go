@@ -74,9 +74,12 @@ func (t *Plain) Close() error {
 // serve takes messages until the connection ends, and returns why; nil at its orderly end.
 func (t *Plain) serve(c net.Conn) error {
 	r := bufio.NewReaderSize(c, readBytes)
+	slot := &streamSlot{slots: t.in.streams, conn: c}
+	defer slot.release()
+	admit := func(length int) error { return slot.admit(t.in.ctx, length) }
 	var buf []byte
 	for {
-		what, payload, err := readPlain(c, r, buf)
+		what, payload, err := readPlain(c, r, buf, admit)
 		if err != nil {
 			return orderly(err)
 		}
@@ -108,7 +111,10 @@ func (t *Plain) serve(c net.Conn) error {
 }
 
 // readPlain reads one message. The payload is in buf where it fits, and valid until buf is used again. Only what was begun has a deadline.
-func readPlain(c net.Conn, r *bufio.Reader, buf []byte) (what uint16, payload []byte, err error) {
+// admit, if it is not nil, is called before the payload of a chunk is read, and may wait.
+func readPlain(
+	c net.Conn, r *bufio.Reader, buf []byte, admit func(length int) error,
+) (what uint16, payload []byte, err error) {
 	var head [plainPrefix + plainHeader]byte
 	timed := false
 	// begun gives the next read a deadline, unless what it wants is here.
@@ -142,6 +148,9 @@ func readPlain(c net.Conn, r *bufio.Reader, buf []byte) (what uint16, payload []
 		return 0, nil, cut(err)
 	}
 	what, length, sum, err := parsePlain(head[plainPrefix:])
+	if err == nil && what == plainChunk && admit != nil {
+		err = admit(length)
+	}
 	if err != nil {
 		return 0, nil, err
 	}

@@ -102,7 +102,7 @@ func (silent) SetReadDeadline(time.Time) error { return nil }
 
 // readAll reads the first message of raw as a connection brings it.
 func readAll(raw []byte) (uint16, []byte, error) {
-	return readPlain(silent{}, bufio.NewReaderSize(bytes.NewReader(raw), readBytes), nil)
+	return readPlain(silent{}, bufio.NewReaderSize(bytes.NewReader(raw), readBytes), nil, nil)
 }
 
 // TestDamagedPlain: no single changed bit passes, and no cut message.

@@ -128,8 +128,11 @@ func (t *Transport) serve(raw net.Conn) error {
 	}
 	var buf []byte
 	in := &inbound{c: c}
+	slot := &streamSlot{slots: t.in.streams, conn: raw}
+	defer slot.release()
+	admit := func(length int) error { return slot.admit(t.in.ctx, length) }
 	for {
-		k, payload, err := readFrame(c, buf, before)
+		k, payload, err := readFrame(c, buf, before, admit)
 		if err != nil {
 			return orderly(err)
 		}
