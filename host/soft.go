@@ -47,9 +47,12 @@ var engineMaxEntrySize uint64
 //go:linkname engineMaxApplySize github.com/lni/dragonboat/v4/internal/raft.maxEntriesToApplySize
 var engineMaxApplySize uint64
 
+//go:linkname engineChunkTimeout github.com/lni/dragonboat/v4/internal/transport.snapshotChunkTimeoutTick
+var engineChunkTimeout uint64
+
 // SoftSetting is one tuned variable of the Raft engine: its name in dragonboat's settings, the value it has in
 // the pinned version, and the value this process runs with. Sizes are in bytes, lengths in elements, and
-// intervals in milliseconds.
+// intervals in milliseconds, except for SnapshotChunkTimeoutTick, which is in seconds.
 type SoftSetting struct {
 	Name    string
 	Default uint64
@@ -89,6 +92,9 @@ func softVariables() []softVariable {
 		{SoftSetting{"MaxApplyEntrySize", 64 << 20, applyBytes}, &engineMaxApplySize, 0},
 		// In ms. Each periodic sync stops a shard's apply for a whole flush. The store flushes by age instead.
 		{SoftSetting{"SyncTaskInterval", 180_000, 30 * 24 * 3_600_000}, &engineSyncInterval, 0},
+		// The engine keeps about 9 MiB of a broken snapshot stream for this many seconds. The host gives a stream up
+		// sooner (streamSilence), so the default would only let a flapping link fill the memory.
+		{SoftSetting{"SnapshotChunkTimeoutTick", 900, 90}, &engineChunkTimeout, 0},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -13,7 +14,7 @@ func TestApplySoftSettingsReachesTheEngine(t *testing.T) {
 	for range 3 {
 		settings, err := ApplySoftSettings(false)
 		require.NoError(t, err)
-		require.Len(t, settings, 10)
+		require.Len(t, settings, 11)
 		for _, s := range settings {
 			require.NotEqual(t, s.Default, s.Value, s.Name)
 		}
@@ -24,6 +25,9 @@ func TestApplySoftSettingsReachesTheEngine(t *testing.T) {
 	require.Less(t, engineMinEntrySlice, engineEntrySlice)
 	require.EqualValues(t, 4<<20+1, engineMaxEntrySize)
 	require.EqualValues(t, 4<<20, engineMaxApplySize)
+	chunkTimeout := time.Duration(engineChunkTimeout) * time.Second
+	require.Greater(t, chunkTimeout, streamSilence+streamSilence/4, "the host must give a stream up before the engine")
+	require.Less(t, chunkTimeout, 2*streamSilence)
 }
 
 func TestApplySoftSettingsNamesAStrangeVariable(t *testing.T) {
