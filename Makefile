@@ -482,6 +482,7 @@ neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet 
 
 .PHONY: memory
 MEMORY ?= 512,1024,3072
+# AGAINST is the path of another tierq program, which then runs the same loads without a limit.
 memory: ## hosts of MEMORY MiB under floods, backlogs, slow clients, catch-ups and backups; 30 minutes. LOADS=flood picks loads
 	$(TEST_ALL) -count=1 -timeout=2h -run 'TestMemory/.*/$(LOADS)' -v ./test/measure -args -memory=$(MEMORY) \
 		$(if $(AGAINST),-release=$(AGAINST))
