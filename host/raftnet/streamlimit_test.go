@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -13,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/certs/certstest"
@@ -23,7 +23,7 @@ type closeFlag struct{ atomic.Bool }
 func (c *closeFlag) Close() error { c.Store(true); return nil }
 
 func TestStreamSlotWaitsForARelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		slots := make(chan struct{}, 1)
 		first, second := &streamSlot{slots: slots}, &streamSlot{slots: slots}
 		require.NoError(t, first.admit(t.Context(), smallChunkBytes+1))
@@ -49,7 +49,7 @@ func TestStreamSlotWaitsForARelease(t *testing.T) {
 }
 
 func TestStreamSlotClosesASilentStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		var conn closeFlag
 		slot := &streamSlot{slots: make(chan struct{}, 1), conn: &conn}
 		defer slot.release()
