@@ -164,6 +164,11 @@ func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) resp
 		if out.Finding = &s.finding; q.Op == opDigest {
 			p.told.Store(true)
 		}
+		// The stage may have waited for a repair, which makes the replica unproven. The verdict must know that, or it
+		// could choose a falsely repaired replica to serve.
+		if now, runs := a.host.Replica(q.Shard); runs && now.ID == own.ID {
+			out.Past = pastOf(a.records.get(q.Shard), now)
+		}
 	case <-time.After(progressWait):
 	case <-ctx.Done():
 	}

@@ -130,3 +130,20 @@ func TestRoundFromBeforeARepairProvesNothing(t *testing.T) {
 		require.True(f.t, f.replica(2).Quarantined)
 	})
 }
+
+// TestRepairedReplicaDoesNotServeADispute marks the leader's replica unproven while a round waits for its digest.
+func TestRepairedReplicaDoesNotServeADispute(t *testing.T) {
+	inFleet(t, 2, AuditOptions{}, func(f *fleet) {
+		f.publish(theShard, 100, 8, "sound")
+		done := f.host(1).audit.Repairing([]uint64{theShard})
+		f.set(1, message(1), "falsely repaired")
+		f.host(1).audit.Check(theShard)
+		f.pass(progressWait / 2)
+		f.change(1, func(r *fakeReplica) { r.Unproven = true })
+		done()
+		f.pass(2 * time.Minute)
+		history, _ := f.host(2).audit.History(theShard)
+		require.Equal(f.t, VerdictUndecided, history.Last.Verdict)
+		require.Equal(f.t, f.replica(2).ID, history.Last.Serving)
+	})
+}
