@@ -3,7 +3,7 @@
 
 GO ?= go
 # The packages whose races would lose messages; their tests run under the race detector too.
-CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/fleettest ./internal/lean ./internal/memnet ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/trail
+CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/fleettest ./internal/lean ./internal/memnet ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/coalesce ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/auditlog
 
 # The build tags of files that `go test ./...` leaves out.
 TAGS := clients,deploy,examples,generate,integration,promtool,record,sdk,sim,upgrade

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -23,7 +23,7 @@ func testWatchOfAClosingHostPauses(t *testing.T) {
 		if outside.catalog.WatchAt(t.Context(), 1) != nil || outside.Catalog().Version() != version {
 			return false
 		}
-		require.GreaterOrEqual(t, time.Since(began), roster.RetryPause)
+		require.GreaterOrEqual(t, time.Since(began), fleetview.RetryPause)
 		return true
 	})
 }

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/logpin"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -39,15 +39,15 @@ type catchUp struct {
 	journal   *datadir.Journal
 	states    *states // nil on a witness host
 	peers     *peer.Peers
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 	handover  *handover
 	outbound  *stateSender
 	troubles  *troubles
 	isolation *isolation
 	runner    *runner
 
-	holds *hold.Table
+	holds *logpin.Table
 	wake  task.Bell
 	turns chan struct{} // a token for each fetch that runs
 	jobs  sync.Map      // shard → *fetchJob; only run adds to it
@@ -152,11 +152,11 @@ func (c *catchUp) level(shard uint64) bool {
 }
 
 func (c *catchUp) updateHolds(all []peer.FetchReport) {
-	var fetches []hold.Fetch
+	var fetches []logpin.Fetch
 	heldLogs := map[uint64]int64{}
 	for _, r := range all {
-		f := hold.Fetch{
-			Key: hold.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
+		f := logpin.Fetch{
+			Key: logpin.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
 			Waiting: r.Phase == peer.PhaseWaiting, GivenUp: r.Phase == peer.PhaseGivenUp,
 		}
 		if run, err := c.engine.running(r.Shard); err == nil {
@@ -179,7 +179,7 @@ func (c *catchUp) updateHolds(all []peer.FetchReport) {
 	}
 	for key, s := range c.holds.Update(fetches, spare, time.Now()) {
 		c.peers.ReportSoon()
-		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, hold.ErrGivenUp) {
+		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, logpin.ErrGivenUp) {
 			c.log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
 				event.Is("hold-ended"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica),
 				zap.Error(s.Refused))

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/cold"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -17,7 +17,7 @@ import (
 type Cold struct {
 	engine *engine
 	notes  *notes
-	roster *roster.Roster
+	roster *fleetview.Roster
 	peers  *peer.Peers
 	waker  *waker
 	rouser *rouser
@@ -110,7 +110,7 @@ func (c *Cold) Holders(shard uint64) (hosts []uint64, applied uint64) {
 		if r.HostID == c.roster.Self() {
 			got, _ = c.Note(shard)
 		}
-		order := roster.CompareLogs(got, newest)
+		order := fleetview.CompareLogs(got, newest)
 		if order > 0 {
 			newest, hosts = got, hosts[:0]
 		}
@@ -181,7 +181,7 @@ func (c *Cold) Confirm(ctx context.Context, shard uint64) (current bool, err err
 			return false, noLeader(shard, err)
 		}
 		a := <-answers
-		if a.err == nil && roster.CompareLogs(a.last, note) > 0 {
+		if a.err == nil && fleetview.CompareLogs(a.last, note) > 0 {
 			return false, nil
 		}
 		if err = a.err; err == nil {

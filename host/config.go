@@ -18,7 +18,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/internal/bootclock"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs"
@@ -177,7 +177,7 @@ type Config struct {
 	StoreOpenFiles, LogIdleFiles int
 
 	// diskUsage, if not nil, stands in for the file system when room is compared. Tests only.
-	diskUsage func() (room.Usage, error)
+	diskUsage func() (diskspace.Usage, error)
 
 	// WallClock and BootClock default to the machine's; tests inject theirs.
 	WallClock func() time.Time

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/cold"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -45,8 +45,8 @@ type cooler struct {
 	service
 	engine    *engine
 	notes     *notes
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 	cutter    *logCutter
 	runner    *runner
 	waker     *waker
@@ -125,10 +125,10 @@ func (c *cooler) takeNews(shard uint64) {
 }
 
 // lagsBehind says whether another full replica has reported a longer log than a stopped full replica has.
-func lagsBehind(ros *roster.Roster, p catalog.Placement, own catalog.Replica, note cold.Note) bool {
+func lagsBehind(ros *fleetview.Roster, p catalog.Placement, own catalog.Replica, note cold.Note) bool {
 	return own.Birth != catalog.BirthWitness && slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
 		got, ok := ros.Reported(r.HostID, p.Shard)
-		return ok && isFullVoter(r) && got.Replica == uint64(r.ID) && roster.CompareLogs(got, note.ShardReport) > 0
+		return ok && isFullVoter(r) && got.Replica == uint64(r.ID) && fleetview.CompareLogs(got, note.ShardReport) > 0
 	})
 }
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
@@ -28,14 +28,14 @@ type copies struct {
 	service
 	engine    *engine
 	peers     *peer.Peers
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 
 	mu     sync.Mutex
 	shards map[uint64]*shardCopies
-	barred map[uint64]standing.Shard // a quarantined replica is no copy, but the witness still waits for it
-	silent map[uint64]bool           // hosts; in an idle shard no waiting entry puts their replicas out of sync
-	slow   map[uint64]bool           // hosts; only strict queues and the catalog wait for them
+	barred map[uint64]quarantine.Shard // a quarantined replica is no copy, but the witness still waits for it
+	silent map[uint64]bool             // hosts; in an idle shard no waiting entry puts their replicas out of sync
+	slow   map[uint64]bool             // hosts; only strict queues and the catalog wait for them
 }
 
 // newborn is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.
@@ -213,7 +213,7 @@ func (c *copies) drop(shard, replica uint64) {
 }
 
 // bar takes the standings of all shards.
-func (c *copies) bar(table map[uint64]standing.Shard) {
+func (c *copies) bar(table map[uint64]quarantine.Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.barred = table
@@ -262,7 +262,7 @@ func (c *copies) look(shard, term, index uint64, synced bool) (have, may int, ch
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.shardLocked(shard)
-	var barred standing.Shard
+	var barred quarantine.Shard
 	if !synced {
 		barred = c.barred[shard]
 	}
@@ -273,7 +273,7 @@ func (c *copies) look(shard, term, index uint64, synced bool) (have, may int, ch
 	return have, may, s.waitLocked()
 }
 
-func (s *shardCopies) countLocked(term, index uint64, barred standing.Shard, skipped map[uint64]bool) (have, may int) {
+func (s *shardCopies) countLocked(term, index uint64, barred quarantine.Shard, skipped map[uint64]bool) (have, may int) {
 	for id, st := range s.replicas {
 		switch {
 		case barred.Of(queue.ReplicaID(id)).Quarantined:

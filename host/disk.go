@@ -15,7 +15,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/host/internal/task"
 )
 
@@ -31,13 +31,13 @@ const (
 // disk is the file system of the data directory: its room, its reserve, and whether it is nearly full.
 type disk struct {
 	service
-	*room.Disk
+	*diskspace.Disk
 	low atomic.Bool // as the log has last found
 }
 
 func newDisk(s service) *disk {
 	d := &disk{service: s}
-	d.Disk = room.NewDisk(d.usage, s.cfg.LowSpaceBytes)
+	d.Disk = diskspace.NewDisk(d.usage, s.cfg.LowSpaceBytes)
 	return d
 }
 
@@ -45,15 +45,15 @@ func newDisk(s service) *disk {
 func (d *disk) IsLow() bool { return d.low.Load() }
 
 // usage describes the file system of the data directory.
-func (d *disk) usage() (room.Usage, error) {
+func (d *disk) usage() (diskspace.Usage, error) {
 	if d.cfg.diskUsage != nil {
 		return d.cfg.diskUsage()
 	}
-	return room.Stat(d.cfg.DataDir)
+	return diskspace.Stat(d.cfg.DataDir)
 }
 
-func (d *disk) reserve() room.Reserve {
-	r := room.Reserve{Path: filepath.Join(d.cfg.DataDir, datadir.ReserveFile), MaxBytes: fullReserveBytes}
+func (d *disk) reserve() diskspace.Reserve {
+	r := diskspace.Reserve{Path: filepath.Join(d.cfg.DataDir, datadir.ReserveFile), MaxBytes: fullReserveBytes}
 	if self, _ := d.cfg.self(); self.Role == catalog.HostWitness {
 		r.MaxBytes = witnessReserveBytes
 	}
@@ -106,14 +106,14 @@ func explainFullDisk(err error, dir string) error {
 	if !datadir.SaysDiskFull(err) {
 		return err
 	}
-	if u, _ := room.Stat(dir); u.LacksInodes() {
+	if u, _ := diskspace.Stat(dir); u.LacksInodes() {
 		return fmt.Errorf("%w: %s", err, lackOfInodes(u))
 	}
 	return fmt.Errorf("%w: the disk is full and no reserve is left: free or add %d MiB, and delete nothing in the "+
 		"data directory", err, fullReserveBytes>>20)
 }
 
-func lackOfInodes(u room.Usage) string {
+func lackOfInodes(u diskspace.Usage) string {
 	return fmt.Sprintf("the disk has only %d of %d inodes free: grow its file system, or delete files outside the "+
 		"data directory", u.FreeInodes, u.Inodes)
 }

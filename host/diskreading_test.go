@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -27,12 +27,12 @@ func TestDiskReadingOfFullHostsAndWitness(t *testing.T) {
 }
 
 func TestDiskReadingOfWhatIsNotKnown(t *testing.T) {
-	read := func(u room.Usage, err error) DiskReading {
-		h := newRaftHost(Config{diskUsage: func() (room.Usage, error) { return u, err }})
+	read := func(u diskspace.Usage, err error) DiskReading {
+		h := newRaftHost(Config{diskUsage: func() (diskspace.Usage, error) { return u, err }})
 		h.storage.disk.low.Store(true)
 		return h.DiskReading()
 	}
-	require.Equal(t, DiskReading{FreeBytes: 1, TotalBytes: 9, Low: true}, read(room.Usage{Free: 1, Total: 9}, nil))
-	require.Equal(t, DiskReading{Low: true}, read(room.Usage{Free: 1}, nil))
-	require.Equal(t, DiskReading{Low: true}, read(room.Usage{Free: 1, Total: 9}, errors.New("no statfs")))
+	require.Equal(t, DiskReading{FreeBytes: 1, TotalBytes: 9, Low: true}, read(diskspace.Usage{Free: 1, Total: 9}, nil))
+	require.Equal(t, DiskReading{Low: true}, read(diskspace.Usage{Free: 1}, nil))
+	require.Equal(t, DiskReading{Low: true}, read(diskspace.Usage{Free: 1, Total: 9}, errors.New("no statfs")))
 }

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
@@ -55,8 +55,8 @@ const (
 type endings struct {
 	service
 	engine    *engine
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 	copies    *copies
 
 	news chan uint64 // hosts whose last connection has ended
@@ -78,7 +78,7 @@ type losses interface {
 	AskLost(ctx context.Context, hostID, lost uint64) bool
 }
 
-func newEndings(s service, e *engine, r *roster.Roster, t *standing.Table, c *copies, l losses) *endings {
+func newEndings(s service, e *engine, r *fleetview.Roster, t *quarantine.Table, c *copies, l losses) *endings {
 	return &endings{
 		service: s, engine: e, roster: r, standings: t, copies: c, losses: l,
 		news: make(chan uint64, 64), again: endedAgain, refuses: refusesConnections,
@@ -211,7 +211,7 @@ type lostShard struct {
 	rank  int // of this host's replica among those that may lead
 	ranks int
 
-	standings standing.Shard
+	standings quarantine.Shard
 }
 
 // led lists the shards that a host led, that this one may lead, and that have a quorum without it among the hosts that agree; those in

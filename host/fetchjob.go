@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/hold"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
+	"github.com/tierq/tierq/host/internal/logpin"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue/store"
@@ -81,7 +81,7 @@ func (j *fetchJob) needed() bool {
 func (j *fetchJob) review() {
 	if !j.needed() {
 		j.cancel(errNotNeeded)
-	} else if refused := j.c.holds.Of(hold.Key(j.key)).Refused; refused != nil {
+	} else if refused := j.c.holds.Of(logpin.Key(j.key)).Refused; refused != nil {
 		j.cancel(refused)
 	}
 }
@@ -117,7 +117,7 @@ func (j *fetchJob) run(ctx context.Context) {
 func (j *fetchJob) persist() error {
 	for failures := 0; ; {
 		err := j.try()
-		lack, lacksRoom := errors.AsType[*room.LackError](err)
+		lack, lacksRoom := errors.AsType[*diskspace.LackError](err)
 		switch {
 		case err == nil:
 			return nil
@@ -140,7 +140,7 @@ func (j *fetchJob) persist() error {
 	}
 }
 
-func (j *fetchJob) awaitRoom(lack *room.LackError) {
+func (j *fetchJob) awaitRoom(lack *diskspace.LackError) {
 	j.log.Warn("a replica has no room for what it must fetch, and waits", event.Is("no-room"), zap.Error(lack))
 	j.enter(peer.PhaseWaiting, lack.Error())
 	spare, since := j.c.disk.Spare(), time.Now()
@@ -217,7 +217,7 @@ func (j *fetchJob) awaitHolds() (minIndex uint64, err error) {
 		still := applied == before // a replica that has just started first replays its own log
 		minIndex, before = max(applied, i.HeldFrom), applied
 		if j.heal {
-			return j.c.holds.Of(hold.Key(j.key)).Held && (!invited || i.HeldFrom != 0)
+			return j.c.holds.Of(logpin.Key(j.key)).Held && (!invited || i.HeldFrom != 0)
 		}
 		j.status.setSteps(applied)
 		return still && i.HeldFrom != 0
@@ -309,7 +309,7 @@ func (j *fetchJob) replay(ctx context.Context) {
 		j.status.setSteps(j.applied())
 		_, behindAgain := j.c.invitation(j.key)
 		return behindAgain || j.c.level(j.key.Shard) || !j.c.stays(j.key) ||
-			j.c.holds.Of(hold.Key(j.key)).Refused != nil
+			j.c.holds.Of(logpin.Key(j.key)).Refused != nil
 	})
 }
 

@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -24,8 +24,8 @@ type handover struct {
 	service
 	engine    *engine
 	peers     *peer.Peers
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 }
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
@@ -172,7 +172,7 @@ func (g *gatekeeper) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 // certificates checks who is at the other end of a connection with TLS.
 type certificates struct {
 	cfg   *Config
-	cache *roster.Cache
+	cache *fleetview.Cache
 }
 
 // checkHost says whether a certificate is that of a host, 0 for any of the fleet.

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/host/internal/forming"
+	"github.com/tierq/tierq/host/internal/bootstrap"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/network"
@@ -29,17 +29,17 @@ type RaftHost struct {
 	close func() error
 
 	// Made by newRaftHost.
-	status  *roster.Status
+	status  *fleetview.Status
 	engine  *engine
 	storage *storage
 
 	// Made by wire, once the data directory is read and the peer port is bound.
 	peers      *peer.Peers
 	clock      *Clock
-	roster     *roster.Roster
-	catalog    *roster.Client
-	joiner     *forming.Joiner
-	standings  *standing.Table
+	roster     *fleetview.Roster
+	catalog    *fleetview.Client
+	joiner     *bootstrap.Joiner
+	standings  *quarantine.Table
 	copies     *copies
 	sleep      *sleep
 	monitor    *monitor
@@ -103,7 +103,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 // newRaftHost makes the parts that need no peer port. It touches no file.
 func newRaftHost(cfg Config) *RaftHost {
 	s := service{cfg: &cfg, log: cfg.Logger, tasks: task.NewGroup(), reconcile: task.NewBell()}
-	h := &RaftHost{service: s, status: roster.NewStatus(s.log, s.tasks), engine: newEngine(s)}
+	h := &RaftHost{service: s, status: fleetview.NewStatus(s.log, s.tasks), engine: newEngine(s)}
 	h.storage = newStorage(s, h.status, h.engine.registry.SetHost)
 	h.engine.resident = &resident{log: s.log, fleet: h.storage.identity.Fleet}
 	h.start, h.close = sync.OnceFunc(h.startTasks), sync.OnceValue(h.release)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/logpin"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -56,7 +56,7 @@ func (s *stateSender) mayInvite(to replicaKey) bool {
 	hostID, _ := s.roster.HostOf(to.Shard, queue.ReplicaID(to.Replica))
 	told, age := s.peers.CatchUp(hostID)
 	return s.isLarge(to.Shard) && (told.Able || age >= s.cfg.Silence) &&
-		!s.standings.Withheld(to.Shard, s.cfg.HostID) && s.logHolds.Of(hold.Key(to)).Refused == nil
+		!s.standings.Withheld(to.Shard, s.cfg.HostID) && s.logHolds.Of(logpin.Key(to)).Refused == nil
 }
 
 // discards says whether a stream stays on this host. It invites the follower, or has the next state be real.
@@ -75,9 +75,9 @@ func (s *stateSender) discards(first *raftpb.Chunk) bool {
 }
 
 func (s *stateSender) invite(to replicaKey, leader uint64) {
-	news := s.logHolds.Of(hold.Key(to)).First == 0
+	news := s.logHolds.Of(logpin.Key(to)).First == 0
 	if first, err := s.engine.firstIndexOf(to.Shard, leader); err == nil { // else the leader has stopped
-		s.logHolds.Invite(hold.Key(to), first, time.Now())
+		s.logHolds.Invite(logpin.Key(to), first, time.Now())
 	}
 	if news {
 		s.wakeCatchUp.Ring()

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 
 	"go.uber.org/zap"
 
@@ -37,8 +37,8 @@ type isolation struct {
 	disk        *disk
 	journal     *datadir.Journal
 	peers       *peer.Peers
-	roster      *roster.Roster
-	standings   *standing.Table
+	roster      *fleetview.Roster
+	standings   *quarantine.Table
 	copies      *copies
 	handover    *handover
 	planner     *moves.Planner
@@ -138,7 +138,7 @@ func (i *isolation) reports() (out []peer.StandingReport) {
 			Stranded: s.Quarantined && i.standings.Stranded(key.Shard),
 		})
 	}
-	slices.SortFunc(out, standing.Compare)
+	slices.SortFunc(out, quarantine.Compare)
 	return out
 }
 

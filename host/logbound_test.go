@@ -11,8 +11,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/hold"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
+	"github.com/tierq/tierq/host/internal/logpin"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/fleettest"
 )
@@ -134,7 +134,7 @@ func testLowDiskCutsASleepingLog(t *testing.T) {
 	line := uint64(1)
 	f.tune = func(c *Config) {
 		c.MaxLogBytes, c.LowSpaceBytes, c.ProposeTimeout = bound, line, time.Second
-		c.diskUsage = func() (room.Usage, error) { return room.Usage{Free: 1 << 63, Total: 1 << 63}, nil }
+		c.diskUsage = func() (diskspace.Usage, error) { return diskspace.Usage{Free: 1 << 63, Total: 1 << 63}, nil }
 	}
 	l := startLagging(f, 2)
 	l.publish(17, 1<<20)
@@ -186,10 +186,10 @@ func testFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
 	f.beforeStart = func(h *RaftHost) { h.catchUp.holds.Lapse = time.Hour }
 	l := startLagging(f, 2)
 	fetch := peer.FetchReport{Host: l.follower, Shard: l.shard, Replica: 99}
-	state := func() hold.State {
+	state := func() logpin.State {
 		fetch.Steps++
 		l.writer.catchUp.updateHolds([]peer.FetchReport{fetch})
-		return l.writer.catchUp.holds.Of(hold.Key{Shard: fetch.Shard, Replica: fetch.Replica})
+		return l.writer.catchUp.holds.Of(logpin.Key{Shard: fetch.Shard, Replica: fetch.Replica})
 	}
 	for range 11 {
 		require.True(t, state().Held)
@@ -197,7 +197,7 @@ func testFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
 	}
 	require.Greater(t, l.writer.engine.raftLog.Load().Sizes().LiveBytes, int64(11<<20), "a held log is not cut")
 	l.publish(1, 1<<20)
-	require.ErrorIs(t, state().Refused, hold.ErrSpace)
+	require.ErrorIs(t, state().Refused, logpin.ErrSpace)
 	awaitLogBelow(t, l.writer, bound/4)
 }
 

@@ -3,8 +3,8 @@ package host
 import (
 	"sync/atomic"
 
-	"github.com/tierq/tierq/host/internal/hold"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/logpin"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 
@@ -32,8 +32,8 @@ type logCutter struct {
 	engine   *engine
 	disk     *disk
 	peers    *peer.Peers
-	roster   *roster.Roster
-	logHolds *hold.Table // the logs that are kept for fetches
+	roster   *fleetview.Roster
+	logHolds *logpin.Table // the logs that are kept for fetches
 
 }
 

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/forming"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/bootstrap"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/peer"
 
 	"go.uber.org/zap"
@@ -42,7 +42,7 @@ type logRecovery struct {
 	*storage
 	engine *engine
 	peers  *peer.Peers
-	joiner *forming.Joiner
+	joiner *bootstrap.Joiner
 }
 
 // openEngine opens the engine on a log that is sound, or on an empty log.
@@ -190,7 +190,7 @@ func (r *logRecovery) unbacked() (shard uint64, found bool) {
 			return false
 		}
 		if _, asked := answers[other.HostID]; !asked {
-			ctx, cancel := context.WithTimeout(r.tasks.Context(), roster.HelloTimeout)
+			ctx, cancel := context.WithTimeout(r.tasks.Context(), fleetview.HelloTimeout)
 			defer cancel()
 			address, _ := r.cache.Book().PeerAddress(other.HostID)
 			_, err := r.peers.HelloAt(ctx, other.HostID, address)

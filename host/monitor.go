@@ -9,8 +9,8 @@ import (
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/health"
-	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 )
@@ -31,7 +31,7 @@ type monitor struct {
 	service
 	engine *engine
 	peers  *peer.Peers
-	roster *roster.Roster
+	roster *fleetview.Roster
 	copies *copies
 	pulses *pulses
 

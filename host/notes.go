@@ -11,7 +11,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/cold"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue/code"
@@ -24,7 +24,7 @@ type notes struct {
 	engine  *engine
 	journal *datadir.Journal
 	states  *states // nil on a witness host
-	cache   *roster.Cache
+	cache   *fleetview.Cache
 
 	listed atomic.Bool // the reconciler has looked at all replicas once
 	news   task.Bell   // another host has reported a stop

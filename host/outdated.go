@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/wal"
 
@@ -46,7 +46,7 @@ func (a *ancestry) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) 
 	a.door.Compared(hostID, asked)
 }
 
-func openAncestry(s service, incarnation uint64, status *roster.Status) (*ancestry, error) {
+func openAncestry(s service, incarnation uint64, status *fleetview.Status) (*ancestry, error) {
 	path := filepath.Join(s.cfg.DataDir, datadir.LineageFile)
 	content, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -83,7 +83,7 @@ func (a *ancestry) beginRun(l *wal.Log) error {
 }
 
 // keep saves the lineage until ctx ends. Close saves it once more.
-func (a *ancestry) keep(ctx context.Context, cache *roster.Cache, peers *peer.Peers) {
+func (a *ancestry) keep(ctx context.Context, cache *fleetview.Cache, peers *peer.Peers) {
 	var warning task.Occasionally
 	ticker := time.NewTicker(lineageInterval)
 	defer ticker.Stop()
@@ -115,7 +115,7 @@ func (a *ancestry) close() {
 // tellRefusal lets the other hosts show an operator why this host is silent, if err is a refusal.
 func tellRefusal(peers *peer.Peers, err error) {
 	if e := code.Of(err); e != nil && e.Code == code.HostRefused && peers != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), roster.HelloTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), fleetview.HelloTimeout)
 		defer cancel()
 		peers.TellRefusal(ctx, e.Text)
 	}

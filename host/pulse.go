@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/health"
-	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/tcpinfo"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/network"
@@ -29,7 +29,7 @@ const quickPulse = 30 * time.Millisecond
 type pulses struct {
 	service
 	peers  *peer.Peers
-	roster *roster.Roster
+	roster *fleetview.Roster
 
 	after time.Duration // that of sleep
 

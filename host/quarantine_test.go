@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
@@ -253,7 +253,7 @@ func testDisputedSideBehindTheLogCatchesUp(t *testing.T) {
 
 func TestWitnessWaitsForQuarantinedReplica(t *testing.T) {
 	c := &copies{}
-	c.bar(map[uint64]standing.Shard{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
+	c.bar(map[uint64]quarantine.Shard{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
 	c.report(5, peer.CopyReport{Shard: 2, Replica: 5, Durable: 9, Term: 1, Applied: 9}, 1, 9)
 	have, may, _ := c.look(2, 1, 9, false)
 	require.Zero(t, have+may+c.inSync(2))

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 
 	"go.uber.org/zap"
 
@@ -32,12 +32,12 @@ const itemsAtOnce = 16
 // reconciler makes this host's replicas what the catalog says. This file has its loop, and reconcileshard.go its rules.
 type reconciler struct {
 	service
-	status    *roster.Status
+	status    *fleetview.Status
 	engine    *engine
 	journal   *datadir.Journal
-	roster    *roster.Roster
-	catalog   *roster.Client
-	standings *standing.Table
+	roster    *fleetview.Roster
+	catalog   *fleetview.Client
+	standings *quarantine.Table
 	copies    *copies
 	troubles  *troubles
 	planner   *moves.Planner

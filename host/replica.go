@@ -14,8 +14,8 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue"
@@ -35,8 +35,8 @@ type runner struct {
 	disk      *disk
 	journal   *datadir.Journal
 	states    *states // nil on a witness host
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 	copies    *copies
 	sleep     *sleep
 	endings   *endings

@@ -16,7 +16,7 @@ import (
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -29,11 +29,11 @@ type fakeDisks struct {
 func (d *fakeDisks) tune(c *Config) {
 	d.events = event.NewRing(1000)
 	c.Logger, c.LowSpaceBytes = d.events.Watch(zap.NewNop()), 8<<20
-	c.diskUsage = func() (room.Usage, error) {
+	c.diskUsage = func() (diskspace.Usage, error) {
 		if d.small.Load() == c.HostID {
-			return room.Usage{Free: d.free.Load(), Total: 64 << 20}, nil
+			return diskspace.Usage{Free: d.free.Load(), Total: 64 << 20}, nil
 		}
-		return room.Usage{Free: 1 << 40, Total: 1 << 40}, nil
+		return diskspace.Usage{Free: 1 << 40, Total: 1 << 40}, nil
 	}
 }
 

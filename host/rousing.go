@@ -8,7 +8,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/cold"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 )
@@ -35,7 +35,7 @@ type rouser struct {
 	service
 	engine *engine
 	notes  *notes
-	roster *roster.Roster
+	roster *fleetview.Roster
 	peers  *peer.Peers
 	waker  *waker
 
@@ -119,7 +119,7 @@ func (o *rouser) isAheadOf(hostID, shard uint64) bool {
 	}
 	note, noted := o.notes.of(shard, own)
 	got, _ := o.roster.Reported(hostID, shard)
-	return noted && !got.Cold && got.Replica == uint64(other.ID) && roster.CompareLogs(got, note.ShardReport) < 0
+	return noted && !got.Cold && got.Replica == uint64(other.ID) && fleetview.CompareLogs(got, note.ShardReport) < 0
 }
 
 func (o *rouser) hasEnded(shard uint64, woken time.Duration) bool {

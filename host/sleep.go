@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 
@@ -31,8 +31,8 @@ type sleep struct {
 	service
 	engine    *engine
 	peers     *peer.Peers
-	roster    *roster.Roster
-	standings *standing.Table
+	roster    *fleetview.Roster
+	standings *quarantine.Table
 	copies    *copies
 
 	election time.Duration // the shortest election timeout
@@ -49,7 +49,7 @@ type activity struct {
 	left    atomic.Int64 // its leader said so of itself; 0: the watch has dealt with that
 }
 
-func newSleep(s service, e *engine, p *peer.Peers, r *roster.Roster, t *standing.Table, c *copies) *sleep {
+func newSleep(s service, e *engine, p *peer.Peers, r *fleetview.Roster, t *quarantine.Table, c *copies) *sleep {
 	election := time.Duration(s.cfg.ElectionTicks) * s.cfg.RTT
 	after := sleepElections * election
 	return &sleep{

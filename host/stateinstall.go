@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/queue/replica"
 )
 
@@ -68,7 +68,7 @@ func (i fittingInstaller) refused(err error) error {
 // stillLacksRoom returns a test of whether an install that failed with err would fail again; nil if room was not
 // the cause.
 func (r *runner) stillLacksRoom(key replicaKey, err error) func() bool {
-	if _, lack := errors.AsType[*room.LackError](err); !lack {
+	if _, lack := errors.AsType[*diskspace.LackError](err); !lack {
 		return nil
 	}
 	size := r.disk.snapshotFiles().ReceivedBytes(key)

@@ -13,7 +13,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/waitlock"
@@ -29,7 +29,7 @@ type stateReceiver struct {
 	service
 	disk   *disk
 	peers  *peer.Peers
-	roster *roster.Roster
+	roster *fleetview.Roster
 
 	onChunk func(shard uint64) // ends the shard's fetch
 

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/hold"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/logpin"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/peer"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -40,9 +40,9 @@ type stateSender struct {
 	service
 	engine      *engine
 	peers       *peer.Peers
-	roster      *roster.Roster
-	standings   *standing.Table
-	logHolds    *hold.Table // the logs that are kept for fetches
+	roster      *fleetview.Roster
+	standings   *quarantine.Table
+	logHolds    *logpin.Table // the logs that are kept for fetches
 	wakeCatchUp task.Bell
 	slots       *stateSlots
 

@@ -7,15 +7,15 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 )
 
 // storage is what a host keeps in its data directory, apart from the Raft engine's files.
 type storage struct {
 	service
-	status   *roster.Status
+	status   *fleetview.Status
 	identity *datadir.Identity
-	cache    *roster.Cache
+	cache    *fleetview.Cache
 	disk     *disk
 	verdicts *verdicts
 
@@ -30,11 +30,11 @@ type storage struct {
 }
 
 // newStorage touches no file. onRaftAddress is told each Raft address of a host that comes into use.
-func newStorage(s service, status *roster.Status, onRaftAddress func(hostID uint64, address string)) *storage {
+func newStorage(s service, status *fleetview.Status, onRaftAddress func(hostID uint64, address string)) *storage {
 	identity := &datadir.Identity{}
-	cache := roster.NewCache(roster.CacheOptions{
+	cache := fleetview.NewCache(fleetview.CacheOptions{
 		Self: s.cfg.HostID, DataDir: s.cfg.DataDir, Log: s.log, Identity: identity, Status: status,
-		Book: roster.NewBook(s.cfg.listed(), onRaftAddress), OnChange: s.cfg.OnCatalog,
+		Book: fleetview.NewBook(s.cfg.listed(), onRaftAddress), OnChange: s.cfg.OnCatalog,
 	})
 	return &storage{
 		service: s, status: status, identity: identity, cache: cache, disk: newDisk(s),

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -350,7 +350,7 @@ func testRefusedSwitchChangesNothing(t *testing.T) {
 	}
 	s := f.fetch(shard, false)
 	f.disks.small.Store(2)
-	require.ErrorAs(t, f.try(s), new(*room.LackError))
+	require.ErrorAs(t, f.try(s), new(*diskspace.LackError))
 	f.disks.small.Store(0)
 	require.NoError(t, f.try(s))
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/raftnet"
@@ -39,7 +39,7 @@ type transports struct {
 	journal  *datadir.Journal
 	lineage  *ancestry
 	peers    *peer.Peers
-	roster   *roster.Roster
+	roster   *fleetview.Roster
 	copies   *copies
 	sleep    *sleep
 	waker    *waker

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/cold"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -62,7 +62,7 @@ type waker struct {
 	service
 	engine *engine
 	notes  *notes
-	roster *roster.Roster
+	roster *fleetview.Roster
 	copies *copies
 
 	// Set by wire.
@@ -100,7 +100,7 @@ type wake struct {
 	passing, leads bool // which messages pass: all but proposals and reads; those too
 }
 
-func newWaker(s service, e *engine, n *notes, r *roster.Roster, c *copies) *waker {
+func newWaker(s service, e *engine, n *notes, r *fleetview.Roster, c *copies) *waker {
 	return &waker{
 		service: s, engine: e, notes: n, roster: r, copies: c, tenants: map[string]int{},
 		slots: make(chan struct{}, wakesAtOnce), limiter: rate.NewLimiter(WakesPerSecond, wakesAtOnce),
@@ -348,7 +348,7 @@ func yieldsTo(m *raftpb.Message, term uint64, run *running) bool {
 	}
 	var own peer.ShardReport
 	own.LastIndex, own.LastTerm = run.last()
-	return m.Term > term && roster.CompareLogs(peer.ShardReport{LastIndex: m.LogIndex, LastTerm: m.LogTerm}, own) >= 0
+	return m.Term > term && fleetview.CompareLogs(peer.ShardReport{LastIndex: m.LogIndex, LastTerm: m.LogTerm}, own) >= 0
 }
 
 func asksForVote(m *raftpb.Message) bool {
@@ -379,7 +379,7 @@ func (w *waker) expectCopies(p catalog.Placement, run *running, note cold.Note) 
 	for _, r := range p.Replicas {
 		got, ok := w.roster.Reported(r.HostID, p.Shard)
 		if ok && r.ID != run.id && isFullVoter(r) && got.Replica == uint64(r.ID) && w.roster.Reachable(r.HostID) &&
-			roster.CompareLogs(got, note.ShardReport) >= 0 {
+			fleetview.CompareLogs(got, note.ShardReport) >= 0 {
 			level++
 			w.copies.report(r.HostID, peer.CopyReport{
 				Shard: p.Shard, Replica: got.Replica, Durable: note.LastIndex, Term: note.LastTerm, Applied: note.Applied,

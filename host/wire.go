@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/bootstrap"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/forming"
-	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/logpin"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -92,22 +92,22 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 
 // wireFleet makes the parts that know the fleet.
 func wireFleet(h *RaftHost) {
-	h.roster = roster.New(h.storage.cache, roster.Options{
+	h.roster = fleetview.New(h.storage.cache, fleetview.Options{
 		Peers: h.peers, Local: h.engine, Disk: h.storage.disk, Silence: h.cfg.Silence, Uptime: h.tasks.Uptime,
 		Cold:  h.cold.notes.forRoster,
 		Stall: max(h.cfg.Silence, time.Duration(h.cfg.ElectionTicks)*h.cfg.RTT),
 	})
-	h.catalog = roster.NewClient(h.roster, roster.ClientOptions{
+	h.catalog = fleetview.NewClient(h.roster, fleetview.ClientOptions{
 		Peers: h.peers, Replica: catalogReplica{h.engine}, Applied: h.engine.catalogApplied, Listed: h.cfg.listed(),
 		Timeout: h.cfg.ProposeTimeout, ReportInterval: h.cfg.ReportInterval,
 	})
-	h.joiner = &forming.Joiner{
+	h.joiner = &bootstrap.Joiner{
 		Listed: h.cfg.listed(), FirstMembers: h.cfg.catalogMembers(), DataDir: h.cfg.DataDir,
 		Tick: h.cfg.RTT, ProposeTimeout: h.cfg.ProposeTimeout,
 		Log: h.log, Identity: h.storage.identity, Status: h.status, Roster: h.roster, Catalog: h.catalog,
 		Peers: h.peers, Wall: h.clock.AwaitCompared, Reconcile: h.reconcile,
 	}
-	h.standings = &standing.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
+	h.standings = &quarantine.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
 }
 
 // wireMessages makes the parts that Raft's messages pass.
@@ -122,7 +122,7 @@ func wireMessages(h *RaftHost) {
 	}
 	h.endings = newEndings(s, h.engine, h.roster, h.standings, h.copies, h.peers)
 	h.handover = &handover{service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings}
-	logHolds, wakeCatchUp := &hold.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT}, task.NewBell()
+	logHolds, wakeCatchUp := &logpin.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT}, task.NewBell()
 	inbound := &stateReceiver{service: s, disk: st.disk, peers: h.peers, roster: h.roster}
 	outbound := &stateSender{
 		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings, logHolds: logHolds,

@@ -3,12 +3,12 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tierq/tierq/node/internal/beat"
+	"github.com/tierq/tierq/node/internal/coalesce"
 )
 
 // newBeat returns a host's beat, and registers its series.
-func newBeat(reg prometheus.Registerer) *beat.Beat {
-	b := beat.New(beat.SystemTimes)
+func newBeat(reg prometheus.Registerer) *coalesce.Beat {
+	b := coalesce.New(coalesce.SystemTimes)
 	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "tierq_batch_beat_seconds",
 		Help: "The maximum time that this host delays small publishes to batch them. Above 0, the host is short of " +

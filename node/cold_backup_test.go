@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue"
@@ -130,7 +130,7 @@ func TestColdQueuesAreBackedUp(t *testing.T) {
 	narrow := layoutOf{full: 2, witnesses: 1, config: func(c *Config) { c.Cold.MaxRunning = bound }}
 	run("and restored within the bound of a host", narrow, func(f *faultFleet) {
 		from := f.clientOf(testTenant)
-		require.NoError(f, sidebyside.Do(queues, func(i int) error {
+		require.NoError(f, parallel.Do(queues, func(i int) error {
 			name := fmt.Sprint("many-", i)
 			_, err := from.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: name})
 			if err == nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -63,7 +63,7 @@ func limitConns(s *http.Server, pool openfiles.Pool, log *zap.Logger, refused pr
 	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 1 && r.ContentLength != 0 {
 			// The server waits for a body that no handler reads, such as that of a call without a token.
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(intake.BodyTimeout))
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(admission.BodyTimeout))
 		}
 		if r.Context().Value(refusedKey{}) == nil {
 			next.ServeHTTP(w, r)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierq/tierq/internal/logbuffer"
 	"github.com/tierq/tierq/internal/systemd"
-	"github.com/tierq/tierq/node/internal/trail"
+	"github.com/tierq/tierq/node/internal/auditlog"
 )
 
 // NewLogger logs as JSON lines to stderr from a level on. A stderr that is slow or blocked delays a caller by 100 ms at
@@ -21,7 +21,7 @@ func NewLogger(level string) (*zap.Logger, error) {
 	if err != nil {
 		return nil, err
 	}
-	return logbuffer.NewLogger(systemd.Priorities(os.Stderr, os.Stderr), l, trail.Event), nil
+	return logbuffer.NewLogger(systemd.Priorities(os.Stderr, os.Stderr), l, auditlog.Event), nil
 }
 
 var (

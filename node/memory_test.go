@@ -12,8 +12,8 @@ import (
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/doctor"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/memory"
-	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
@@ -63,7 +63,7 @@ func TestLowMemoryStopsNewWorkAndLetsTheFleetDrain(t *testing.T) {
 			low.cfg.memory.gauge.Observe(memory.LeastBytes, time.Now())
 			for _, at := range d.Nodes[:2] {
 				fleettest.Await(t, func() bool { err = publish(at); return err != nil })
-				require.Equal(t, code.Backpressure, refusal.Of(err).Code)
+				require.Equal(t, code.Backpressure, apierror.Of(err).Code)
 				require.ErrorContains(t, err, "host "+itoa(low.id)+" is near its memory limit")
 			}
 			groups := tierqv1connect.NewGroupServiceClient(calls, "http://"+low.APIAddr().String())
@@ -146,14 +146,14 @@ func TestSmallHostLimitsTheRateOfVeryLargePublishes(t *testing.T) {
 			return err
 		}
 
-		require.Equal(t, code.UnknownQueue, refusal.Of(publish(9<<20)).Code)
+		require.Equal(t, code.UnknownQueue, apierror.Of(publish(9<<20)).Code)
 		for _, options := range [][]connect.ClientOption{nil, {connect.WithSendGzip()}} {
 			fleettest.Await(t, func() bool {
 				err = publish(9<<20, options...)
-				return refusal.Of(err).Code == code.Backpressure
+				return apierror.Of(err).Code == code.Backpressure
 			})
 			require.ErrorContains(t, err, "one publish of more than 8 MiB each second")
-			require.Equal(t, code.UnknownQueue, refusal.Of(publish(7<<20, options...)).Code)
+			require.Equal(t, code.UnknownQueue, apierror.Of(publish(7<<20, options...)).Code)
 		}
 		_, err = c.Publish(ctx, "q", client.Message{Body: make([]byte, 9<<20)})
 		require.NoError(t, err, "the client repeats the publish until it is admitted")

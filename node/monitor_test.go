@@ -15,8 +15,8 @@ import (
 
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/node/internal/apierror"
 	kept "github.com/tierq/tierq/node/internal/history"
-	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -56,7 +56,7 @@ func refuses[Req, Resp any](v viewer, call route.Handler[Req, Resp], m *Req, wan
 	v.Helper()
 	_, err := route.Call(v.ctx, call, m)
 	require.ErrorContains(v, err, text)
-	require.Equal(v, want, refusal.Of(err).Code, "%v", err)
+	require.Equal(v, want, apierror.Of(err).Code, "%v", err)
 }
 
 // shows repeats a call until check accepts its answer, and returns that answer.

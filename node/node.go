@@ -24,11 +24,12 @@ import (
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
-	"github.com/tierq/tierq/node/internal/beat"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/auditlog"
+	"github.com/tierq/tierq/node/internal/coalesce"
 	"github.com/tierq/tierq/node/internal/console"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/health"
-	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/login"
 	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/node/internal/monitor"
@@ -38,7 +39,6 @@ import (
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/node/internal/sqs"
-	"github.com/tierq/tierq/node/internal/trail"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
 )
@@ -81,11 +81,11 @@ type Node struct {
 	access    *fleet.Access
 	issuers   *login.Verifier
 	logins    *fleet.Logins
-	acts      *trail.Recorder // nil on a witness host
+	acts      *auditlog.Recorder // nil on a witness host
 	quotas    *fleet.Quotas
 	audit     *swarm.Auditor // nil on a witness host
 	fetch     *exchange
-	beat      *beat.Beat
+	beat      *coalesce.Beat
 	pace      *partition.Pace
 	monitor   *monitor.Monitor
 	coldNews  monitor.News
@@ -129,7 +129,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	n := &Node{id: cfg.Host, cfg: cfg, events: event.NewRing(keptEvents), registry: prometheus.NewRegistry()}
 	n.plan = memory.PlanFor(cfg.memoryLimit())
-	n.events.Cap(trail.Event.String, keptEvents/10)
+	n.events.Cap(auditlog.Event.String, keptEvents/10)
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.registry.MustRegister(logCollector(log))
@@ -317,7 +317,7 @@ func (n *Node) serve(ls Listeners) {
 		n.apiAddr = ls.API.Addr()
 		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
 		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), api.Relays(guard(mux))))
-		intake.Bound(n.api, n.plan.StreamWindow)
+		admission.Bound(n.api, n.plan.StreamWindow)
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}
@@ -369,7 +369,7 @@ func newServer(h http.Handler) *http.Server {
 	p.SetUnencryptedHTTP2(true)
 	s := &http.Server{Handler: h, Protocols: p, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096, SendPingTimeout: pingAfter, PingTimeout: pingTimeout}}
-	intake.Bound(s, 0)
+	admission.Bound(s, 0)
 	return s
 }
 

@@ -3,7 +3,7 @@ package node
 import (
 	"fmt"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/memory"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -23,21 +23,21 @@ func validateRequestBudget(bytes int) error {
 
 // openGates returns the request budgets of the API and of forwarded calls. They are separate so that two hosts that
 // forward to each other never need what the other's callers hold.
-func (n *Node) openGates() (public, forwarded *intake.Gate) {
-	o := intake.Options{Bytes: n.cfg.RequestBudgetBytes, StreamWindow: n.plan.StreamWindow}
+func (n *Node) openGates() (public, forwarded *admission.Gate) {
+	o := admission.Options{Bytes: n.cfg.RequestBudgetBytes, StreamWindow: n.plan.StreamWindow}
 	if o.Bytes == 0 {
 		o.Bytes, o.TenantBytes = n.plan.Requests, n.plan.TenantRequests
 	}
-	o.Oversize = intake.NewOversizeLimiter(n.plan.Oversize)
+	o.Oversize = admission.NewOversizeLimiter(n.plan.Oversize)
 	o.RefusePublish = func() *code.Error {
 		if n.cfg.memory.gauge.IsLow() {
 			return memory.Refusal(n.id, "publishes")
 		}
 		return nil
 	}
-	public = intake.NewGate(o)
+	public = admission.NewGate(o)
 	o.Peer = true
-	forwarded = intake.NewGate(o)
+	forwarded = admission.NewGate(o)
 	n.registry.MustRegister(public, forwarded)
 	return public, forwarded
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/fleet"
-	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/node/internal/sqs"
 	"github.com/tierq/tierq/queue"
@@ -56,7 +56,7 @@ func (c SQSConfig) deletions() *sqs.Deletions {
 }
 
 // sqsFront puts the SQS API before the other handlers of the API port.
-func sqsFront(n *Node, public *api.Server, gate *intake.Gate, count func(code.Code), rest http.Handler) http.Handler {
+func sqsFront(n *Node, public *api.Server, gate *admission.Gate, count func(code.Code), rest http.Handler) http.Handler {
 	return sqs.Front(sqs.Options{
 		URL: n.cfg.SQS.URL, Signed: n.cfg.needsTokens(), FIFOPartitions: n.cfg.SQS.FIFOPartitions,
 		Deletions: n.deletions, Services: public.Services(), Catalog: sqsCatalog{n.member, n.raft}, Keys: n.access,

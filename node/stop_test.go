@@ -18,7 +18,7 @@ import (
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -38,7 +38,7 @@ type crossing struct {
 func (c *crossing) note(sender string, n int, err error) {
 	c.answers.Add(1)
 	if err != nil {
-		assert.Equal(c, code.ReadOnlyDegraded, refusal.Of(err).Code, "%s %d: %v", sender, n, err)
+		assert.Equal(c, code.ReadOnlyDegraded, apierror.Of(err).Code, "%s %d: %v", sender, n, err)
 		return
 	}
 	c.mu.Lock()

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/internal/definitions"
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -151,7 +151,7 @@ func (r applied) writeJSON(to io.Writer) error {
 		if i > 0 {
 			w.WriteByte(',')
 		}
-		w.Write(visible.JSON(text))
+		w.Write(escape.JSON(text))
 	}
 	fmt.Fprintf(w, `],"unchanged":%d}`+"\n", r.Unchanged)
 	return w.Flush() // reports the first error of any write

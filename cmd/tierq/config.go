@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/yamlfile"
 )
@@ -84,7 +84,7 @@ func (a *app) printConfig(settings, problems *table) error {
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(filtered{a.out, visible.JSON}).Encode(
+		return json.NewEncoder(filtered{a.out, escape.JSON}).Encode(
 			map[string]any{"ok": len(problems.rows) == 0, "settings": values, "problems": list})
 	}
 	gap := ""

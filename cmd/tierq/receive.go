@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -282,7 +282,7 @@ func (r *receiver) write(d *client.Delivery) error {
 	if !d.FirstDelivered.IsZero() && (d.Attempt > 1 || d.Round > 0) {
 		m.FirstDelivered = d.FirstDelivered.UTC().Format(time.RFC3339Nano)
 	}
-	return json.NewEncoder(filtered{r.out, visible.JSON}).Encode(m)
+	return json.NewEncoder(filtered{r.out, escape.JSON}).Encode(m)
 }
 
 func jsonBody(b []byte) (*string, []byte) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/internal/advice"
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/node/backup"
 )
 
@@ -50,7 +50,7 @@ func createCommandOf(t backup.Token) string {
 	}
 	line := advice.Command("tierq token create %s %s", t.Tenant, flags)
 	return strings.Map(func(r rune) rune { // A name may hold anything, and the line goes to a terminal.
-		if visible.Hidden(r) {
+		if escape.Hidden(r) {
 			return '?'
 		}
 		return r

@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/node/notation"
 )
 
@@ -190,7 +190,7 @@ func (t *table) object(i int) (json.RawMessage, error) {
 		if k > 0 {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(&b, "%q:%s", f.name, visible.JSON(v))
+		fmt.Fprintf(&b, "%q:%s", f.name, escape.JSON(v))
 	}
 	b.WriteByte('}')
 	return json.RawMessage(b.String()), nil

@@ -5,12 +5,12 @@ import (
 	"io"
 	"unicode"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 )
 
 // steers says whether a character can command a terminal, break a line, hide, or change the order in which a line is
 // shown. The two joiners stay, because some scripts and emoji are spelled with them.
-func steers(r rune) bool { return visible.Hidden(r) && !unicode.Is(unicode.Join_Control, r) }
+func steers(r rune) bool { return escape.Hidden(r) && !unicode.Is(unicode.Join_Control, r) }
 
 // printable is for strings.Map, which also replaces bytes that are not UTF-8.
 func printable(r rune) rune {

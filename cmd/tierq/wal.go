@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/wal"
 )
 
@@ -66,7 +66,7 @@ func walStats(a *app) *cobra.Command {
 
 func (a *app) printLog(r wal.Report) error {
 	if a.json {
-		return json.NewEncoder(filtered{a.out, visible.JSON}).Encode(r)
+		return json.NewEncoder(filtered{a.out, escape.JSON}).Encode(r)
 	}
 	return r.Print(filtered{a.out, plainLines})
 }

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"gopkg.in/yaml.v3"
 
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -76,7 +76,7 @@ func (e exporter) addQueues(ctx context.Context, to *yaml.Node, tenant string) e
 	put(to, "queues", list)
 	groups := make([]map[string]*tierqv1.Group, len(queues))
 	schedules := make([][]*tierqv1.Schedule, len(queues))
-	err = sidebyside.Do(len(queues), func(i int) error {
+	err = parallel.Do(len(queues), func(i int) error {
 		found, err := groupsOf(ctx, c, queues[i].Name)
 		if err == nil {
 			schedules[i], err = schedulesOf(ctx, c, queues[i].Name)

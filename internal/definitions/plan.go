@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -230,7 +230,7 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	list = slices.DeleteFunc(list, func(q *tierqv1.Queue) bool { return t.specs[q.Name] == nil })
 	groups := make([]map[string]*tierqv1.Group, len(list))
 	schedules := make([][]*tierqv1.Schedule, len(list))
-	err = sidebyside.Do(len(list), func(i int) (err error) {
+	err = parallel.Do(len(list), func(i int) (err error) {
 		q := list[i]
 		if groups[i], err = groupsOf(ctx, t.client, q.Name); err == nil && t.specs[q.Name].Labels != nil {
 			err = completeLabels(ctx, t.client, q)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -61,7 +61,7 @@ func (p Plan) run(ctx context.Context, done func(Change)) error {
 		}
 		return nil
 	}
-	if sidebyside.Workers(p.Len()) == 1 {
+	if parallel.Workers(p.Len()) == 1 {
 		tries = 1
 		return inOrder(p.Changes)
 	}
@@ -72,7 +72,7 @@ func (p Plan) run(ctx context.Context, done func(Change)) error {
 		if stage == stageGrowth {
 			err = inOrder(slices.Concat(steps...))
 		} else {
-			err = sidebyside.Do(len(steps), func(i int) error { return inOrder(steps[i]) })
+			err = parallel.Do(len(steps), func(i int) error { return inOrder(steps[i]) })
 		}
 		if err != nil {
 			return err

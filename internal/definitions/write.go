@@ -10,7 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 )
 
 // EncodeYAML returns the text of an export, with its hidden characters escaped.
@@ -20,12 +20,12 @@ func EncodeYAML(file *yaml.Node) ([]byte, error) {
 	out := yaml.NewEncoder(&text)
 	out.SetIndent(2)
 	err := cmp.Or(out.Encode(file), out.Close())
-	return visible.YAML(text.Bytes()), err
+	return escape.YAML(text.Bytes()), err
 }
 
 // quoteHidden chooses double quotes, the only style of YAML that has escapes, for the texts that need an escape.
 func quoteHidden(n *yaml.Node) {
-	if strings.ContainsFunc(n.Value, visible.NeedsEscape) {
+	if strings.ContainsFunc(n.Value, escape.NeedsEscape) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	for _, child := range n.Content {
@@ -40,7 +40,7 @@ func EncodeJSON(file *yaml.Node) ([]byte, error) {
 		return nil, err
 	}
 	text, err := json.Marshal(values)
-	return append(visible.JSON(text), '\n'), err
+	return append(escape.JSON(text), '\n'), err
 }
 
 // surrogatePair also matches an escaped backslash, which begins no escape.

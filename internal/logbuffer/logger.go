@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 )
 
 // NewLogger returns a logger that writes JSON lines to out through a Buffer. Lines with the field trail, a string
@@ -81,7 +81,7 @@ func (c *core) Write(e zapcore.Entry, fields []zapcore.Field) error {
 		return fmt.Errorf("encode a log line: %w", err)
 	}
 	defer text.Free()
-	c.buffer.put(c.kindOf(e, fields), visible.JSON(text.Bytes()))
+	c.buffer.put(c.kindOf(e, fields), escape.JSON(text.Bytes()))
 	if e.Level > zap.ErrorLevel {
 		_ = c.buffer.Sync() // The process may end next. A blocked output cannot be told of the failure.
 	}

@@ -3,7 +3,7 @@ package api
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/protosize"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -24,7 +24,7 @@ func textToBodies(publish proto.Message) error {
 }
 
 // base64Fix says what to do about a field that is not base64.
-func base64Fix(e *shape.NotBase64) string {
+func base64Fix(e *protosize.NotBase64) string {
 	switch {
 	case e.LineEnd:
 		return "encode it with `base64 -w0`"
@@ -34,6 +34,6 @@ func base64Fix(e *shape.NotBase64) string {
 	return "JSON has bytes in base64: encode it with `base64 -w0`"
 }
 
-func refuseBase64(e *shape.NotBase64) *code.Error {
+func refuseBase64(e *protosize.NotBase64) *code.Error {
 	return code.New(code.Malformed, "%v: %s", e, base64Fix(e))
 }

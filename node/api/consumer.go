@@ -14,8 +14,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/internal/waitlock"
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -175,8 +175,8 @@ func (c *consumer) end() {
 // push hands out while the window has room, until the stream drains or ends.
 func (c *consumer) push(ctx context.Context) error {
 	empty := emptyAnswer(c.stream.RequestHeader())
-	ctx = intake.WithAnswer(ctx, c.receive.Queue)
-	answer := intake.AnswerOf(ctx)
+	ctx = admission.WithAnswer(ctx, c.receive.Queue)
+	answer := admission.AnswerOf(ctx)
 	defer answer.Release()
 	for ; ; answer.Release() {
 		wait := c.answers.nextWait(ctx, pushWait)
@@ -208,8 +208,8 @@ func (c *consumer) push(ctx context.Context) error {
 			}
 			return nil
 		}
-		if err != nil && refusal.Of(err).IsUnreadable() { // older clients give up at INTERNAL
-			passing := *refusal.Of(err)
+		if err != nil && apierror.Of(err).IsUnreadable() { // older clients give up at INTERNAL
+			passing := *apierror.Of(err)
 			passing.Code = code.Unavailable
 			return &passing
 		}
@@ -312,7 +312,7 @@ func (c *consumer) unseen() []string {
 // pauses says whether a refusal is one that the next long poll may find over: the group is paused, or its consumers hold as much as
 // they may, or its answers have no room. These come at the end of the wait.
 func pauses(err error) bool {
-	return code.Is(refusal.Of(err), code.ConsumerLimit, code.GroupPaused) || intake.IsNoRoom(err)
+	return code.Is(apierror.Of(err), code.ConsumerLimit, code.GroupPaused) || admission.IsNoRoom(err)
 }
 
 // awaitRoom waits until the window has room for a message; false when the stream ends or drains.
@@ -478,7 +478,7 @@ func refuseSettle(e *code.Error, receipts int) []*tierqv1.SettleResult {
 	}
 	results := make([]*tierqv1.SettleResult, receipts)
 	for i := range results {
-		if results[i] = refusal.SettleResult(e); i > 0 && e.Code == code.InvalidArgument {
+		if results[i] = apierror.SettleResult(e); i > 0 && e.Code == code.InvalidArgument {
 			results[i].Text, results[i].Class = "", ""
 		}
 	}
@@ -493,7 +493,7 @@ func (c *consumer) settle(ctx context.Context, in streamed[*tierqv1.ConsumeReque
 		out.Results, err = c.settleResults(ctx, m, hurry)
 	}
 	if err != nil {
-		out.Results = refuseSettle(refusal.Of(err), len(m.GetReceipts()))
+		out.Results = refuseSettle(apierror.Of(err), len(m.GetReceipts()))
 	}
 	if m.GetKind() != "extend" {
 		c.settled(m.GetReceipts())

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/internal/advice"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue/api/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -49,7 +49,7 @@ func (s groupService) createIn(ctx context.Context, m *tierqv1.CreateGroupReques
 	switch {
 	case err == nil:
 		return resp.Msg.GetGroup(), nil
-	case refusal.Of(err).Code == code.GroupExistsMismatch:
+	case apierror.Of(err).Code == code.GroupExistsMismatch:
 		return s.existing(ctx, m.GetQueue(), m.GetPartition(), m.GetName())
 	}
 	return nil, err
@@ -146,7 +146,7 @@ func (s groupService) follow(ctx context.Context, queueName string, p uint32, na
 			Queue: queueName, Name: name, Partition: &p,
 			Config: wholePolicy(first.GetConfig()), ExpectedVersion: have.GetConfigVersion(),
 		})
-		if err != nil && refusal.Of(err).Code != code.MutationFenced {
+		if err != nil && apierror.Of(err).Code != code.MutationFenced {
 			return nil, err
 		}
 	}

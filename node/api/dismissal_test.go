@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/internal/fleettest"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -104,7 +104,7 @@ func testSettleInFlightIsAnsweredAtTheExpiry(t *testing.T) {
 	for ; err == nil; answer, err = stream.Receive() {
 		results = append(results, answer.GetSettled().GetResults()...)
 	}
-	require.Equal(t, code.TokenExpired, refusal.Of(err).Code)
+	require.Equal(t, code.TokenExpired, apierror.Of(err).Code)
 	require.Len(t, results, 1)
 	require.Equal(t, tierqv1.Effect_EFFECT_MAYBE, results[0].Effect)
 }
@@ -121,5 +121,5 @@ func testPublishInFlightIsAnsweredAtTheExpiry(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, tierqv1.Effect_EFFECT_MAYBE, answer.GetRefused().GetEffect())
 	_, err = stream.Receive()
-	require.Equal(t, code.TokenExpired, refusal.Of(err).Code)
+	require.Equal(t, code.TokenExpired, apierror.Of(err).Code)
 }

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/internal/advice"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -68,11 +68,11 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		name := TenantOf(r.Context())
 		id, err := d.Tenants.Resolve(r.Context(), name)
 		if err != nil {
-			d.OnRefusal(refusal.Of(err).Code)
+			d.OnRefusal(apierror.Of(err).Code)
 			if code.Is(err, code.NotPermitted) && d.wantsTokens() {
 				d.recordRefusal(r.Context(), w, r, code.NotPermitted)
 			}
-			Refuse(w, r, refusal.Of(err))
+			Refuse(w, r, apierror.Of(err))
 			return
 		}
 		ctx := WithTenantID(r.Context(), name, id)

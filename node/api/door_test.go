@@ -16,7 +16,7 @@ import (
 
 	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/internal/fleettest"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -118,7 +118,7 @@ func TestFailedGiveBackIsReported(t *testing.T) {
 	} {
 		var got []string
 		s := NewServer(Options{Backend: b, OnFailure: func(ctx context.Context, queue string, err error) {
-			got = append(got, fmt.Sprintf("%s/%s %v", TenantOf(ctx), queue, refusal.Of(err).Code))
+			got = append(got, fmt.Sprintf("%s/%s %v", TenantOf(ctx), queue, apierror.Of(err).Code))
 		}})
 		release := Settle{Kind: SettleRelease, Queue: "q", Receipts: []string{"r"}}
 		groupService{s}.settleUnasked(WithTenant(t.Context(), "acme"), release)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -96,6 +96,6 @@ func testForwardedDueTimeCarriesADelay(t *testing.T) {
 
 	client, url = front(func() (queue.Stamp, error) { return 0, code.New(code.ClockSkew, "") })
 	_, err = tierqv1connect.NewQueueServiceClient(client, url).Publish(t.Context(), connect.NewRequest(m))
-	require.Equal(t, code.ClockSkew, refusal.Of(err).Code, "a wrong clock could make the delay too short")
+	require.Equal(t, code.ClockSkew, apierror.Of(err).Code, "a wrong clock could make the delay too short")
 	require.Empty(t, delays)
 }

@@ -6,9 +6,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/plainhttp"
-	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -21,8 +21,8 @@ func toConnect(err error) error {
 	if ce, ok := err.(*connect.Error); ok { // not errors.As: a *code.Error may be caused by one
 		return ce
 	}
-	e := refusal.Of(err)
-	out := connect.NewError(connectCode(e), errors.New(refusal.PlainText(e.Error())))
+	e := apierror.Of(err)
+	out := connect.NewError(connectCode(e), errors.New(apierror.PlainText(e.Error())))
 	if d, derr := connect.NewErrorDetail(Detail(e)); derr == nil {
 		out.AddDetail(d)
 	}
@@ -39,11 +39,11 @@ func Refuse(w http.ResponseWriter, r *http.Request, e *code.Error) {
 }
 
 // Detail is the wire form of an error.
-func Detail(e *code.Error) *tierqv1.ErrorDetail { return refusal.Detail(e) }
+func Detail(e *code.Error) *tierqv1.ErrorDetail { return apierror.Detail(e) }
 
 // connectCode returns the gRPC status that generic clients understand.
 func connectCode(e *code.Error) connect.Code {
-	if e.Cause == intake.ErrCompression {
+	if e.Cause == admission.ErrCompression {
 		return connect.CodeUnimplemented
 	}
 	return connect.Code(e.Status())

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/protosize"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -49,9 +49,9 @@ func ruleOf(f protoreflect.FieldDescriptor) listRule {
 	return cmp.Or(listRules[f.Name()], listRule{maxSettle, 256, code.InvalidArgument})
 }
 
-func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
+func limitOf(f protoreflect.FieldDescriptor) protosize.Limit {
 	rule := ruleOf(f)
-	l := shape.Limit{Count: rule.count, Cost: rule.cost}
+	l := protosize.Limit{Count: rule.count, Cost: rule.cost}
 	switch {
 	case f.Kind() != protoreflect.StringKind:
 	case f.Name() == "receipts": // A bad receipt has a result of its own, which does not quote the receipt.
@@ -74,7 +74,7 @@ func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
 }
 
 // refuseExcess gives a field above its limit the code that its handler has for a smaller excess.
-func refuseExcess(e *shape.Excess) *code.Error {
+func refuseExcess(e *protosize.Excess) *code.Error {
 	if e.Unit == "bytes" {
 		c := longStringCode(e.Field)
 		if c == code.InvalidArgument {

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/tierq/tierq/internal/fleettest"
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/protosize"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -125,7 +125,7 @@ func testEveryListAndStringOfEveryCallIsBounded(t *testing.T) {
 			require.Contains(t, text, f.TextName()+": ")
 			require.Less(t, len(text), 160, text)
 
-			limits := shape.Of(f.method.Input(), limitOf)
+			limits := protosize.Of(f.method.Input(), limitOf)
 			marshal, measure := proto.Marshal, limits.Binary
 			if d.json {
 				marshal, measure = protojson.Marshal, limits.JSON

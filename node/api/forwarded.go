@@ -9,7 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -74,7 +74,7 @@ func (s *Server) MountPolls(mux Mux) {
 }
 
 func (s groupService) servePoll(ctx context.Context, m *tierqv1.ReceiveRequest) (*tierqv1.ReceiveResponse, error) {
-	ctx = s.gate.WithAnswer(ctx, intake.Caller{Tenant: chargedTenant(ctx), Queue: m.GetQueue()})
+	ctx = s.gate.WithAnswer(ctx, admission.Caller{Tenant: chargedTenant(ctx), Queue: m.GetQueue()})
 	out, err := route.Call(ctx, s.Receive, m)
 	return out, toConnect(err)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -36,7 +36,7 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 			<-time.After(movePause)
 			resp, err = settle(ctx, r)
 		}
-		if err != nil && !leaseIsOver(refusal.Of(err).Code) {
+		if err != nil && !leaseIsOver(apierror.Of(err).Code) {
 			failure = err
 		}
 		for _, result := range resp.GetResults() {
@@ -55,7 +55,7 @@ const movePause = 20 * time.Millisecond
 
 // homeMoves reports whether a settle has come between two homes. A planned move takes all leases along.
 func homeMoves(resp *tierqv1.SettleResponse, err error) bool {
-	return err != nil && refusal.Of(err).Code == code.NotOwner || slices.ContainsFunc(resp.GetResults(),
+	return err != nil && apierror.Of(err).Code == code.NotOwner || slices.ContainsFunc(resp.GetResults(),
 		func(r *tierqv1.SettleResult) bool { return code.Code(r.GetCode()) == code.NotOwner })
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -154,8 +154,8 @@ func (s groupService) MoveGroup(ctx context.Context, req *connect.Request[tierqv
 		return nil, code.New(code.InvalidArgument, "to_host: name the host that the group should move to")
 	}
 	out, err := s.move(ctx, req)
-	if err != nil && (code.Is(refusal.Of(err), code.MutationFenced) ||
-		s.router.Peer != nil && code.Is(refusal.Of(err), code.QuorumLost)) {
+	if err != nil && (code.Is(apierror.Of(err), code.MutationFenced) ||
+		s.router.Peer != nil && code.Is(apierror.Of(err), code.QuorumLost)) {
 		out, err = s.moveAgain(ctx, req, err)
 	}
 	if err == nil {

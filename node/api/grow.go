@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -53,7 +53,7 @@ func (s groupService) deleteEverywhere(ctx context.Context, m *tierqv1.DeleteGro
 		_, err := route.Call(ctx, s.DeleteGroup, one)
 		if err == nil {
 			deleted.Store(true)
-		} else if refusal.Of(err).Code == code.UnknownGroup {
+		} else if apierror.Of(err).Code == code.UnknownGroup {
 			unknown.Store(&err)
 			return &tierqv1.DeleteGroupResponse{}, nil
 		}
@@ -84,7 +84,7 @@ func (s adminService) configureEverywhere(ctx context.Context, m *tierqv1.Config
 func (s adminService) configureFirst(ctx context.Context,
 	one *tierqv1.ConfigureGroupRequest) (*tierqv1.ConfigureGroupResponse, error) {
 	out, refused := route.Call(ctx, s.ConfigureGroup, one)
-	if refused == nil || refusal.Of(refused).Code != code.MutationFenced {
+	if refused == nil || apierror.Of(refused).Code != code.MutationFenced {
 		return out, refused
 	}
 	have, err := groupService(s).existing(ctx, one.GetQueue(), 0, groupName(one.GetName()))
@@ -183,7 +183,7 @@ func (g *matching) match(ctx context.Context, p uint32, have, want map[string]*t
 func (g *matching) delete(ctx context.Context, p uint32, h *tierqv1.Group) error {
 	g.changes++
 	_, err := g.s.DeleteGroup(ctx, connect.NewRequest(&tierqv1.DeleteGroupRequest{Queue: g.queue, Name: h.GetName(), Partition: &p, Id: h.GetId()}))
-	if err != nil && refusal.Of(err).Code == code.UnknownGroup {
+	if err != nil && apierror.Of(err).Code == code.UnknownGroup {
 		return nil
 	}
 	return err

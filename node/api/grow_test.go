@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -222,7 +222,7 @@ func (g *growing) user(ctx context.Context, s *Server, random *rand.Rand, name s
 						Queue: "q", Name: name, Config: &tierqv1.GroupConfig{MaxAttempts: random.Uint32N(99) + 1}, ExpectedVersion: version}))
 				}
 			}
-			if err == nil || refusal.Of(err).Code == code.UnknownGroup && !exists {
+			if err == nil || apierror.Of(err).Code == code.UnknownGroup && !exists {
 				break
 			}
 		}

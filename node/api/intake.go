@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/protosize"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -35,24 +35,24 @@ func (m gatedMux) Handle(pattern string, h http.Handler) {
 			http.NotFound(w, r)
 			return
 		}
-		m.server.gate.Serve(w, r, intake.Caller{Tenant: chargedTenant(r.Context())}, p, h)
+		m.server.gate.Serve(w, r, admission.Caller{Tenant: chargedTenant(r.Context())}, p, h)
 	}))
 }
 
 func chargedTenant(ctx context.Context) string { return cmp.Or(TenantOf(ctx), "default") }
 
 // proceduresOf describes the procedures of the service at a path such as "/tierq.v1.QueueService/".
-func proceduresOf(path string) map[string]*intake.Procedure {
+func proceduresOf(path string) map[string]*admission.Procedure {
 	service, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.Trim(path, "/")))
 	if err != nil {
 		panic("BUG: no service at " + path)
 	}
-	out := map[string]*intake.Procedure{}
+	out := map[string]*admission.Procedure{}
 	methods := service.(protoreflect.ServiceDescriptor).Methods()
 	for i := range methods.Len() {
 		m := methods.Get(i)
-		p := &intake.Procedure{
-			Shape: shape.Of(m.Input(), limitOf).Guarded(guardOf(m)), Stream: m.IsStreamingClient(),
+		p := &admission.Procedure{
+			Shape: protosize.Of(m.Input(), limitOf).Guarded(guardOf(m)), Stream: m.IsStreamingClient(),
 			Refuse: refuseExcess, RefuseBase64: refuseBase64, RefuseDropped: refuseDropped,
 		}
 		switch m.Input().Name() {
@@ -71,8 +71,8 @@ func proceduresOf(path string) map[string]*intake.Procedure {
 }
 
 // readUnary reads the request of a unary call into msg, and finds room for an answer with stored messages.
-func readUnary(ctx context.Context, msg proto.Message) (*intake.Hold, error) {
-	hold, err := intake.CallOf(ctx).Receive(ctx, msg)
+func readUnary(ctx context.Context, msg proto.Message) (*admission.Hold, error) {
+	hold, err := admission.CallOf(ctx).Receive(ctx, msg)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func readUnary(ctx context.Context, msg proto.Message) (*intake.Hold, error) {
 		hold.Release()
 	case *tierqv1.BrowseRequest, *tierqv1.ListDeadLettersRequest, *tierqv1.ListDelayedRequest,
 		*tierqv1.ClaimIdleRequest:
-		err = intake.ReservePage(ctx, msg.(interface{ GetQueue() string }).GetQueue())
+		err = admission.ReservePage(ctx, msg.(interface{ GetQueue() string }).GetQueue())
 	}
 	if err == nil && ctx.Err() != nil {
 		err = &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}
@@ -92,14 +92,14 @@ func readUnary(ctx context.Context, msg proto.Message) (*intake.Hold, error) {
 // streamed is one request of a stream. If refusal is set, msg is incomplete and the stream can go on.
 type streamed[P any] struct {
 	msg     P
-	hold    *intake.Hold
+	hold    *admission.Hold
 	refusal error
 }
 
 // readStreamed reads the next request of the stream that ctx belongs to. An error ends the stream: it is io.EOF or a
 // *connect.Error. Otherwise the caller must release the hold.
 func readStreamed[T any, P request[T]](ctx context.Context, s *Server) (streamed[P], error) {
-	call, r := intake.CallOf(ctx), streamed[P]{msg: new(T)}
+	call, r := admission.CallOf(ctx), streamed[P]{msg: new(T)}
 	r.hold, r.refusal = call.Receive(ctx, r.msg)
 	if err := orDismissal(ctx, nil); err != nil { // Requests may have been buffered when the door ended the stream.
 		r.hold.Release()
@@ -147,7 +147,7 @@ func (c serverStream) Receive(msg any) error {
 	if err := c.StreamingHandlerConn.Receive(msg); err != nil {
 		return err
 	}
-	hold, err := intake.CallOf(c.ctx).Receive(c.ctx, msg.(proto.Message))
+	hold, err := admission.CallOf(c.ctx).Receive(c.ctx, msg.(proto.Message))
 	if hold.Release(); err == nil {
 		err = c.s.permit(c.ctx, msg.(proto.Message))
 	}

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/internal/faketime"
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -52,8 +52,8 @@ func withPipedHost(t *testing.T, peer bool, test func(*testing.T, *pipedHost)) {
 		s := &http.Server{Handler: NamedTenant(mux), Protocols: new(http.Protocols), HTTP2: new(http.HTTP2Config)}
 		s.Protocols.SetHTTP1(true)
 		s.Protocols.SetUnencryptedHTTP2(true)
-		intake.Bound(s, 0)
-		gate := intake.NewGate(intake.Options{Bytes: pipedBudget, Peer: peer})
+		admission.Bound(s, 0)
+		gate := admission.NewGate(admission.Options{Bytes: pipedBudget, Peer: peer})
 		h.registry.MustRegister(gate)
 		server := NewServer(Options{Backend: h, Gate: gate})
 		server.Mount(mux)
@@ -122,7 +122,7 @@ func (h *pipedHost) Publish(ctx context.Context, p Publish) (PublishReply, error
 	case "slow":
 		<-time.After(50 * time.Millisecond)
 	case "retained":
-		time.AfterFunc(time.Second, intake.Retain(ctx))
+		time.AfterFunc(time.Second, admission.Retain(ctx))
 	}
 	reply := storedAs(queue.MessageResult{Code: code.OK})
 	reply.Index = index

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/internal/fleettest"
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/protosize"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -115,7 +115,7 @@ func TestNoFieldIsANearMissOfAnother(t *testing.T) {
 		for i := range siblings.Len() {
 			other := siblings.Get(i)
 			if other.Number() < f.Number() && f.FullName() != "tierq.v1.RemoveHostRequest.lost" { // all hosts know it
-				require.False(t, shape.Resembles(f.JSONName(), other.JSONName()), "%s, %s", f.FullName(), other.Name())
+				require.False(t, protosize.Resembles(f.JSONName(), other.JSONName()), "%s, %s", f.FullName(), other.Name())
 			}
 		}
 	}

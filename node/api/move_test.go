@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -35,6 +35,6 @@ func TestMoveOutlastsTheReplacementOfItsHome(t *testing.T) {
 			return err
 		}
 		require.NoError(t, move(2))
-		require.Equal(t, code.MutationFenced, refusal.Of(move(1000)).Code)
+		require.Equal(t, code.MutationFenced, apierror.Of(move(1000)).Code)
 	})
 }

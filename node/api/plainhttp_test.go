@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -132,7 +132,7 @@ func TestPlainRefusesBadInputByName(t *testing.T) {
 		{"q/messages?ttl=4000d", "", `"ttl, in ms: 345600000000 is more than ten years`},
 		{"q/messages?key=" + strings.Repeat("k", 256), "", `"key: 256 bytes, at most 255`},
 		{"q/messages", strings.Repeat("x", queue.MaxBodyBytesHard+1), `"body: 16776193 bytes`},
-		{"q/messages", strings.Repeat("x", intake.MaxMessageBytes+1), "TOO_LARGE"},
+		{"q/messages", strings.Repeat("x", admission.MaxMessageBytes+1), "TOO_LARGE"},
 		{"%ff/messages", "", "queue: not UTF-8"},
 		{"q/receive?max=0", "", "max: write a whole number"},
 		{"q/receive?max=1001", "", `"max: 1001, at most 1000`},

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 )
 
 // answerQueue holds the answers of one PublishStream until its writer takes them. Safe for concurrent use.
@@ -67,7 +67,7 @@ func (q *answerQueue) take(into []*streamPublish) []*streamPublish {
 }
 
 // write sends all answers that are ready with one flush, until close. After an error it discards them.
-func (q *answerQueue) write(call *intake.Call, stream *publishBidi) (err error) {
+func (q *answerQueue) write(call *admission.Call, stream *publishBidi) (err error) {
 	var batch []*streamPublish
 	send := func() error {
 		for _, r := range batch {

@@ -10,8 +10,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/hands"
@@ -57,7 +57,7 @@ type detourKey struct {
 type streamPublish struct {
 	number   uint64
 	began    time.Time
-	hold     *intake.Hold
+	hold     *admission.Hold
 	msg      *tierqv1.PublishRequest
 	checked  Publish
 	admitted int // messages that the tenant's rate was charged for
@@ -75,7 +75,7 @@ func (s streamService) PublishStream(ctx context.Context, stream *publishBidi) e
 	}
 	defer p.workers.Close()
 	sent := make(chan error, 1)
-	go func() { sent <- p.answers.write(intake.CallOf(ctx), stream) }()
+	go func() { sent <- p.answers.write(admission.CallOf(ctx), stream) }()
 	err := p.read(ctx)
 	p.answers.close()
 	return errors.Join(err, <-sent)
@@ -223,7 +223,7 @@ func (p *publisher) finish(r *streamPublish, published *tierqv1.PublishResponse,
 }
 
 func (s *Server) refusedPublish(err error) *tierqv1.PublishStreamResponse_Refused {
-	detail := refusal.DetailOf(err)
+	detail := apierror.DetailOf(err)
 	if _, forwarded := err.(*connect.Error); !forwarded { // The host that refused has counted it.
 		s.onRefusal(code.Code(detail.Code))
 	}

@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -115,7 +115,7 @@ func (s queueService) Publish(ctx context.Context, req *connect.Request[tierqv1.
 	}
 	resp, err := s.publishOne(ctx, req)
 	if err != nil {
-		s.refund(ctx, len(req.Msg.GetMessages()), nil, refusal.DetailOf(err))
+		s.refund(ctx, len(req.Msg.GetMessages()), nil, apierror.DetailOf(err))
 		return nil, err
 	}
 	s.refund(ctx, len(req.Msg.GetMessages()), resp.Msg, nil)

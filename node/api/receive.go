@@ -10,8 +10,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -24,7 +24,7 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 	if err != nil {
 		return nil, err
 	}
-	ctx = intake.WithAnswer(ctx, r.Queue)
+	ctx = admission.WithAnswer(ctx, r.Queue)
 	size := emptyAnswer(req.Header())
 	r.MaxBytes = min(r.MaxBytes, size.payloadRoom(r.Max))
 	if !s.forwards(req.Msg.GetForward()) {
@@ -56,7 +56,7 @@ func (s groupService) receiveHere(ctx context.Context, r Receive, size answerSiz
 // withMemory runs a receive once its queue's unread answers leave room, and again if a message was ready that did not
 // fit.
 func withMemory(ctx context.Context, r Receive, receive func(Receive) (messages int, err error)) error {
-	answer := intake.AnswerOf(ctx)
+	answer := admission.AnswerOf(ctx)
 	end := time.Now().Add(r.Wait)
 	for waits := answer.IsShort(); ; waits = true {
 		if waits {
@@ -173,7 +173,7 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}
 	a.lookAround(ctx, s.turn(ctx, r.Queue, int(n)), n)
 	switch {
-	case intake.AnswerOf(ctx).Lacks():
+	case admission.AnswerOf(ctx).Lacks():
 		return a.out, nil
 	case len(a.out.Messages) == 0 && a.overQuota != nil:
 		return nil, a.overQuota
@@ -190,7 +190,7 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 	if err := a.heldUpEverywhere(); err != nil && len(a.out.Elsewhere) == 0 {
 		return nil, err
 	} else if err != nil {
-		a.out.HeldUp = refusal.DetailOf(err)
+		a.out.HeldUp = apierror.DetailOf(err)
 	}
 	slices.SortFunc(a.out.Elsewhere, func(x, y *tierqv1.PartitionHome) int { return cmp.Compare(x.Partition, y.Partition) })
 	return a.out, nil
@@ -265,7 +265,7 @@ func (a *anyReceive) lookAround(ctx context.Context, first, n uint32) {
 	defer stop()
 	var looks sync.WaitGroup
 	var allBegun atomic.Bool
-	for i := uint32(0); i < n && a.got() < a.r.Max && !intake.AnswerOf(ctx).Lacks(); i++ {
+	for i := uint32(0); i < n && a.got() < a.r.Max && !admission.AnswerOf(ctx).Lacks(); i++ {
 		done := make(chan struct{})
 		looks.Go(func() {
 			defer close(done)
@@ -380,7 +380,7 @@ func (a *anyReceive) wait(ctx context.Context) error {
 			case err == nil || ctx.Err() != nil:
 			case a.notesQuota(err):
 				stop()
-			case refusal.Of(err).Code == code.NoLeader: // at the end of its wait, which is the others' too
+			case apierror.Of(err).Code == code.NoLeader: // at the end of its wait, which is the others' too
 				a.told(p, err)
 				leaderless.Add(1)
 				first.Do(func() { failed = err })
@@ -394,7 +394,7 @@ func (a *anyReceive) wait(ctx context.Context) error {
 				})
 			}
 			if len(ds) == 0 {
-				if intake.AnswerOf(ctx).Lacks() {
+				if admission.AnswerOf(ctx).Lacks() {
 					stop()
 				}
 				return

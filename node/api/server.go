@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -47,7 +47,7 @@ type Server struct {
 	credentials      func(token string) (accessKeyID, secret string)
 	router           *route.Router
 	log              *zap.Logger
-	gate             *intake.Gate
+	gate             *admission.Gate
 	homes            HomesFunc
 	warn             WarnFunc
 	forwardConsumers bool
@@ -125,7 +125,7 @@ type Options struct {
 	// OnFailure is told of leases that could not be given back for a consumer; it may be nil.
 	OnFailure func(ctx context.Context, queue string, err error)
 	// Gate is the budget of requests; nil makes one of the default size.
-	Gate *intake.Gate
+	Gate *admission.Gate
 	// Admit may refuse the messages of a publish before anything is done with them; nil admits all.
 	Admit func(ctx context.Context, messages int) error
 	// Begin takes the publishes of streams that need no wait; nil sends all through Backend.Publish.
@@ -157,7 +157,7 @@ func NewServer(o Options) *Server {
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
 	s.trail, s.owners = o.Trail, o.Owners
 	if s.gate = o.Gate; s.gate == nil {
-		s.gate = intake.NewGate(intake.Options{})
+		s.gate = admission.NewGate(admission.Options{})
 	}
 	if s.log == nil {
 		s.log = zap.NewNop()
@@ -261,7 +261,7 @@ func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 			return resp, nil
 		}
 		if _, ok := err.(*connect.Error); !ok {
-			e := refusal.Of(err)
+			e := apierror.Of(err)
 			if !leftPoll(ctx, req, e) {
 				s.onRefusal(e.Code)
 			}

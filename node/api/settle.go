@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -154,7 +154,7 @@ func (s groupService) settleHere(ctx context.Context, r Settle) (*tierqv1.Settle
 	for i, res := range results {
 		p := &tierqv1.SettleResult{}
 		if res.Err != nil {
-			p = refusal.SettleResult(refusal.Of(res.Err))
+			p = apierror.SettleResult(apierror.Of(res.Err))
 			s.onRefusal(code.Code(p.Code))
 		}
 		p.Address, p.Already, p.NotBeforeUnixMs = uint64(res.Address), res.Already, uint64(res.NotBefore)

@@ -6,7 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -115,7 +115,7 @@ func (s snapshotService) SaveShard(ctx context.Context, req *connect.Request[tie
 		err = w.flush()
 	}
 	if err = placeOf(err).Refusal; err != nil {
-		s.onRefusal(refusal.Of(err).Code)
+		s.onRefusal(apierror.Of(err).Code)
 	}
 	return toConnect(err)
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/protosize"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -35,7 +35,7 @@ var weightyWords = strings.Fields(`
 	retryafter retryin backoff requeue expir timetolive retention deadletter dlq filter selector group partition
 	dryrun validateonly`)
 
-func guardOf(call protoreflect.MethodDescriptor) shape.Guard {
+func guardOf(call protoreflect.MethodDescriptor) protosize.Guard {
 	switch name := string(call.Name()); {
 	case slices.Contains(readingCalls, name):
 		return nil
@@ -69,7 +69,7 @@ func innerNames(request protoreflect.MessageDescriptor) map[string]bool {
 }
 
 // refuseDropped keeps the code that a request without a queue has anyway.
-func refuseDropped(msg proto.Message, d *shape.Dropped) *code.Error {
+func refuseDropped(msg proto.Message, d *protosize.Dropped) *code.Error {
 	lacksQueue := false
 	switch m := msg.(type) {
 	case interface{ GetQueue() string }:

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/internal/fleettest"
-	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/node/internal/protosize"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -35,7 +35,7 @@ func TestEveryCallHasARuleForUnknownFields(t *testing.T) {
 			continue
 		}
 		all = append(all, name)
-		drops := func(size shape.Size, err error) bool { return assert.NoError(t, err) && size.Dropped != nil }
+		drops := func(size protosize.Size, err error) bool { return assert.NoError(t, err) && size.Dropped != nil }
 		s := proceduresOf(strings.TrimSuffix(procedure, name))[procedure].Shape
 		assert.Equal(t, slices.Contains(strict, name), drops(s.JSON([]byte(`{"comment":1}`))), name)
 		assert.Equal(t, slices.Contains(strict, name), drops(s.Binary(unknownNumber)), name)

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tierq/tierq/internal/advice"
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -197,7 +197,7 @@ func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
 		}
 		err = errors.Join(err, f.As(ctx, s.into, func(c Client) error {
 			restores := m.restoresOf(ctx, c, s, o)
-			return sidebyside.Do(len(restores), func(i int) error {
+			return parallel.Do(len(restores), func(i int) error {
 				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: restores[i]})
 				if err == nil {
 					removed.Store(true)

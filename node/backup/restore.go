@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 
@@ -159,7 +159,7 @@ func beginTaken(ctx context.Context, to Target, jobs []*job) error {
 }
 
 func eachJob(jobs []*job, step func(*job) error) error {
-	return sidebyside.Do(len(jobs), func(i int) error {
+	return parallel.Do(len(jobs), func(i int) error {
 		if err := step(jobs[i]); err != nil {
 			return fmt.Errorf("queue %s: %w", jobs[i].id.Name, err)
 		}

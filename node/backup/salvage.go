@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 	"github.com/tierq/tierq/wal"
@@ -263,7 +263,7 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 	}
 	progress = progress.inTurn()
 	damage := make([]error, len(parts))
-	err = sidebyside.Do(len(parts), func(i int) error {
+	err = parallel.Do(len(parts), func(i int) error {
 		s, q := parts[i].PlanShard, &m.Queues[parts[i].queue]
 		switch saved, err := p.saveShard(ctx, s, dir, m.fileOf(q, int(s.Partition)), progress); {
 		case err == nil:

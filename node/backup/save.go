@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 
@@ -116,7 +116,7 @@ func (s *saving) queues(ctx context.Context, from Source, h *hold, tenant string
 		}
 	}
 	fleets := make([]string, len(list))
-	err := sidebyside.Do(len(list), func(i int) (err error) {
+	err := parallel.Do(len(list), func(i int) (err error) {
 		q := &list[i]
 		if fleets[i], err = s.queue(ctx, from, q); onDeleted != nil && code.Is(err, code.UnknownQueue) {
 			err = nil

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -63,8 +63,8 @@ type Shards interface {
 // shards.
 type Mover struct {
 	Log       *zap.Logger
-	Roster    *roster.Roster
-	Standings *standing.Table
+	Roster    *fleetview.Roster
+	Standings *quarantine.Table
 	Catalog   Catalog
 	Shards    Shards
 	// OnLeave, unless nil, hands over the homes of this host's replica. It returns an error while homes are left.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -31,8 +31,8 @@ const (
 // Planner decides which moves begin, and which are given up. Its fields are set once. Safe for concurrent use.
 type Planner struct {
 	Log       *zap.Logger
-	Roster    *roster.Roster
-	Standings *standing.Table
+	Roster    *fleetview.Roster
+	Standings *quarantine.Table
 	Catalog   Catalog
 	// CatalogPatience is the silence after which another host takes a host's vote in the catalog.
 	CatalogPatience time.Duration

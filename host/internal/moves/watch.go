@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/fleetview"
 )
 
 // settleSilences is for how many silences the hosts that come back with a long silent host are waited for. A host that
@@ -19,7 +19,7 @@ const settleSilences = 5
 // Watch knows for how long each host has been silent to the whole fleet. Every host keeps a watch, because any host may
 // lead the catalog next. Its fields are set once. Safe for concurrent use.
 type Watch struct {
-	Roster *roster.Roster
+	Roster *fleetview.Roster
 	// After returns the silence after which a host's repair is due; 0: never.
 	After func() time.Duration
 

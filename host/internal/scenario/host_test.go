@@ -13,10 +13,10 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -35,9 +35,9 @@ type host struct {
 	low        bool
 	keepsHomes bool // its hand-overs of homes do not end
 
-	roster    *roster.Roster
-	client    *roster.Client
-	standings *standing.Table
+	roster    *fleetview.Roster
+	client    *fleetview.Client
+	standings *quarantine.Table
 	planner   *moves.Planner
 	mover     *moves.Mover
 	events    *observer.ObservedLogs
@@ -47,17 +47,17 @@ func newHost(w *world, id uint64) *host {
 	core, events := observer.New(zapcore.InfoLevel)
 	log := zap.New(core)
 	h := &host{w: w, id: id, spare: 1 << 40, events: events}
-	status := roster.NewStatus(log, task.NewGroup())
+	status := fleetview.NewStatus(log, task.NewGroup())
 	status.SetFormed()
-	cache := roster.NewCache(roster.CacheOptions{
+	cache := fleetview.NewCache(fleetview.CacheOptions{
 		Self: id, Log: log, Identity: &datadir.Identity{}, Status: status,
-		Book: roster.NewBook(nil, func(uint64, string) {}),
+		Book: fleetview.NewBook(nil, func(uint64, string) {}),
 	})
-	h.roster = roster.New(cache, roster.Options{
+	h.roster = fleetview.New(cache, fleetview.Options{
 		Peers: reports{h}, Local: h, Disk: h, Silence: silence, Uptime: func() time.Duration { return w.now },
 	})
-	h.client = roster.NewClient(h.roster, roster.ClientOptions{Replica: catalogReplica{h}, Timeout: time.Minute})
-	h.standings = &standing.Table{
+	h.client = fleetview.NewClient(h.roster, fleetview.ClientOptions{Replica: catalogReplica{h}, Timeout: time.Minute})
+	h.standings = &quarantine.Table{
 		Roster: h.roster, Local: h, Peers: reports{h}, MaxLag: 2500,
 		OwnDamaged:  func() []peer.DamagedReplica { return reports{h}.Damaged(id) },
 		AwaitsState: func(uint64, queue.ReplicaID) bool { return false },

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
@@ -163,7 +163,7 @@ func (r *run) publish(ctx context.Context, b *batch) error {
 	if err == nil {
 		return nil
 	}
-	switch e := refusal.Of(err); e.Code {
+	switch e := apierror.Of(err); e.Code {
 	case code.TooLarge, code.BatchTooLarge, code.DelayTooLong, code.InvalidArgument:
 		if len(b.letters) == 1 {
 			return failure(e.Code.String())

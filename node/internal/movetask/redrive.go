@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -136,8 +136,8 @@ func (r *redrive) isCancelled() bool {
 
 // note records why the redrive waits, and says whether no wait can help.
 func (r *redrive) note(err error) (final bool) {
-	e := refusal.Of(err)
-	r.at.Code, r.at.Problem = e.Code, refusal.Sentence(e)
+	e := apierror.Of(err)
+	r.at.Code, r.at.Problem = e.Code, apierror.Sentence(e)
 	return e.Code == code.UnknownGroup || e.Code == code.InvalidArgument || r.lacksDeadLetterQueue()
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -38,7 +38,7 @@ func (r *redrive) callGroup(ctx context.Context, from place, most int,
 func (r *redrive) redriveInGroup(ctx context.Context, most int) (next uint64, _ error) {
 	out, err := r.callGroup(ctx, place{r.at.Part, r.at.From}, most, false)
 	if err != nil {
-		r.recount = refusal.Of(err).Effect != code.EffectNone
+		r.recount = apierror.Of(err).Effect != code.EffectNone
 		r.underWay = r.underWay || r.recount
 		return 0, err
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -55,7 +55,7 @@ func (r *redrive) returnLetters(ctx context.Context, letters []letter) (tooLarge
 	case err != nil:
 		r.recount, r.doubt = true, true
 		return 0, err
-	case failed != nil && refusal.Of(failed).Effect != code.EffectNone:
+	case failed != nil && apierror.Of(failed).Effect != code.EffectNone:
 		r.doubt = true
 		return 0, failed
 	case code.Is(failed, code.QueueFull, code.BatchTooLarge):
@@ -102,7 +102,7 @@ func (r *redrive) send(ctx context.Context, parcels map[uint32]*parcel) (stored 
 		switch {
 		case p.err == nil:
 			stored = append(stored, p.letters...)
-		case failed == nil || refusal.Of(p.err).Effect != code.EffectNone:
+		case failed == nil || apierror.Of(p.err).Effect != code.EffectNone:
 			failed = p.err
 		}
 	}

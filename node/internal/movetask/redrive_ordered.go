@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -281,6 +281,6 @@ func (r *redrive) requeue(ctx context.Context, run []spot) error {
 		r.window, r.doubt = min(2*r.window, r.widest()), false
 		return nil
 	}
-	r.recount = refusal.Of(err).Effect != code.EffectNone
+	r.recount = apierror.Of(err).Effect != code.EffectNone
 	return err
 }

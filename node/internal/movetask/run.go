@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -193,7 +193,7 @@ func (r *run) move(ctx context.Context, letters []*tierqv1.Message) error {
 	for i, b := range batches {
 		if errs[i] == nil {
 			stored = append(stored, b.letters...)
-		} else if _, ends := errors.AsType[failure](errs[i]); !ends && refusal.Of(errs[i]).Effect != code.EffectNone {
+		} else if _, ends := errors.AsType[failure](errs[i]); !ends && apierror.Of(errs[i]).Effect != code.EffectNone {
 			unsure = true
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/fleet"
-	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -87,8 +87,8 @@ func (s service) measure(ctx context.Context, sel selection) (ends, movedEnds []
 		err = sourceQueue{s.Services, sel.dead}.measure(ctx, &t)
 	}
 	if err != nil {
-		e := *refusal.Of(err)
-		e.Effect, e.Text = code.EffectNone, "dead-letter queue "+sel.dead.Name+": "+refusal.Sentence(&e)+
+		e := *apierror.Of(err)
+		e.Effect, e.Text = code.EffectNone, "dead-letter queue "+sel.dead.Name+": "+apierror.Sentence(&e)+
 			"; with an empty dead_letter_queue only the dead letters in the group are redriven"
 		return nil, nil, &e
 	}
@@ -178,7 +178,7 @@ func describeRedrive(r catalog.Redrive) *tierqv1.Redrive {
 		out.Total = new(max(min(r.Matched, cmp.Or(r.Limit, r.Matched)), r.Redriven+r.Skipped))
 	}
 	if r.Code != 0 {
-		out.Problem = refusal.Detail(code.New(r.Code, "%s", strings.ToValidUTF8(r.Problem, "")))
+		out.Problem = apierror.Detail(code.New(r.Code, "%s", strings.ToValidUTF8(r.Problem, "")))
 	}
 	return out
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host"
-	"github.com/tierq/tierq/node/internal/beat"
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/coalesce"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -101,7 +101,7 @@ func newBatcher(propose proposeFunc, now func() host.ShardTime, timeout time.Dur
 }
 
 // follow makes the batcher keep a host's beat. It must be called before the first publish.
-func (b *batcher) follow(host *beat.Beat) {
+func (b *batcher) follow(host *coalesce.Beat) {
 	b.crowd.beat = host
 	b.crowd.onBeat = func() {
 		b.mu.Lock()
@@ -131,7 +131,7 @@ func (b *batcher) Publish(ctx context.Context, p queue.Publish, delays, ttls []t
 			return publishOutcome{err: withdrawn(ctx.Err())}
 		}
 		// Raft still holds the messages. A caller that gives up must not get room for more.
-		release := intake.Retain(ctx)
+		release := admission.Retain(ctx)
 		go func() { <-done; release() }()
 		return publishOutcome{err: code.Maybe(code.QuorumLost, ctx.Err(), "the publish was proposed but not confirmed in time: repeat it with the same producer id and seq")}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/beat"
+	"github.com/tierq/tierq/node/internal/coalesce"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -130,9 +130,9 @@ func TestLapsedPublishIsNotProposed(t *testing.T) {
 }
 
 // beating returns the beat of a host that is short of CPU, for the next 150 ms.
-func beating() *beat.Beat {
-	used := beat.Times{Cores: 1}
-	b := beat.New(func() beat.Times { used.Process++; used.Elapsed++; return used })
+func beating() *coalesce.Beat {
+	used := coalesce.Times{Cores: 1}
+	b := coalesce.New(func() coalesce.Times { used.Process++; used.Elapsed++; return used })
 	for b.Period() < 20*time.Millisecond {
 		for producer := range uint64(1000) {
 			b.Saw(producer)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
 )
@@ -17,7 +17,7 @@ func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([
 	req := home.ReceiveRequest{Max: r.Max, MaxBytes: r.MaxBytes, Wait: r.Wait, Consumer: r.Consumer, Patient: patient}
 	req.KeepTurn, req.OnePerKey, req.Conclusive = r.KeepTurn, r.OnePerKey, r.MinIndex != 0
 	req.MaxPerKey = int(min(r.MaxPerKey, home.MaxReceive))
-	if answer := intake.AnswerOf(ctx); answer != nil {
+	if answer := admission.AnswerOf(ctx); answer != nil {
 		req.Memory = answer
 	}
 	if r.Lease != nil {

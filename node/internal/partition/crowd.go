@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierq/tierq/node/internal/beat"
+	"github.com/tierq/tierq/node/internal/coalesce"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -14,7 +14,7 @@ const crowdGap = 50 * time.Millisecond
 // crowd holds a batcher's small batches for the host's beat, while several producers publish to the partition. A lone
 // producer never waits, whatever the other partitions do. Guarded by the batcher's lock.
 type crowd struct {
-	beat   *beat.Beat
+	beat   *coalesce.Beat
 	onBeat func() // clears armed under the batcher's lock
 
 	last   queue.Producer

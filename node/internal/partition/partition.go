@@ -19,7 +19,7 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/assign"
-	"github.com/tierq/tierq/node/internal/beat"
+	"github.com/tierq/tierq/node/internal/coalesce"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -157,7 +157,7 @@ type Options struct {
 	LeaderFor  func(shard uint64) queue.ReplicaID
 	ManyShards bool                   // the housekeeper looks less often
 	Stops      func(host uint64) bool // says whether another host has announced its stop
-	Beat       *beat.Beat
+	Beat       *coalesce.Beat
 	Pace       *Pace
 	Metrics    *Metrics
 	Logger     *zap.Logger

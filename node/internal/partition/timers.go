@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierq/tierq/internal/timetable"
 	"github.com/tierq/tierq/internal/waitlock"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -31,9 +31,9 @@ type timer struct {
 
 // refuse notes why a time was not stored. A refusal is replaced, never changed.
 func (t *timer) refuse(err error, now queue.Stamp) {
-	e := refusal.Of(err)
+	e := apierror.Of(err)
 	t.refusal = &tierqv1.ScheduleRefusal{
-		Code: uint32(e.Code), Name: e.Code.String(), Text: refusal.Sentence(e), UnixMs: uint64(now),
+		Code: uint32(e.Code), Name: e.Code.String(), Text: apierror.Sentence(e), UnixMs: uint64(now),
 		SinceUnixMs: cmp.Or(t.refusal.GetSinceUnixMs(), uint64(now)),
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -46,7 +46,7 @@ var parameterNames = strings.NewReplacer(
 )
 
 func failureOf(e *code.Error) *failure {
-	text := parameterNames.Replace(refusal.Sentence(e))
+	text := parameterNames.Replace(apierror.Sentence(e))
 	f := &failure{
 		problem: problem{
 			Code: uint16(e.Code), Name: e.Code.String(), Text: text, Effect: effectNone,

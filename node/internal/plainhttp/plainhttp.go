@@ -15,8 +15,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -58,7 +58,7 @@ type Options struct {
 	// Guard checks tokens and quotas. It sees each request under the path of the request's call in tierq.v1.
 	Guard func(http.Handler) http.Handler
 	// Gate is the budget of requests, and Tenant names the account of a guarded request; "" is the default tenant.
-	Gate   *intake.Gate
+	Gate   *admission.Gate
 	Tenant func(context.Context) string
 	// Intercept wraps a handler as for a unary call. It reads the request from the gate, and counts its errors.
 	Intercept func(connect.UnaryFunc) connect.UnaryFunc
@@ -156,7 +156,7 @@ func (f *front) refuseRoute(w http.ResponseWriter, status int, text string) {
 // admit passes a guarded request through the gate.
 func (f *front) admit(w http.ResponseWriter, r *http.Request) {
 	c := r.Context().Value(callKey{}).(*call)
-	f.Gate.Serve(w, r, intake.Caller{Tenant: cmp.Or(f.Tenant(r.Context()), "default"), Queue: c.queue}, c.route.body, c)
+	f.Gate.Serve(w, r, admission.Caller{Tenant: cmp.Or(f.Tenant(r.Context()), "default"), Queue: c.queue}, c.route.body, c)
 }
 
 func (c *call) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -183,7 +183,7 @@ func invoke[Req, Res any](ctx context.Context, c *call,
 		return handler(ctx, req)
 	})(ctx, req)
 	if err != nil {
-		return nil, failureOf(refusal.Of(err))
+		return nil, failureOf(apierror.Of(err))
 	}
 	return resp.Any().(*Res), nil
 }

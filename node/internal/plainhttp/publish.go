@@ -7,13 +7,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // messageBody takes the request's body as the message's, whatever its Content-Type.
-var messageBody = &intake.Procedure{Publish: true, Raw: &intake.Raw{
+var messageBody = &admission.Procedure{Publish: true, Raw: &admission.Raw{
 	Decode: func(data []byte, msg proto.Message) error {
 		msg.(*tierqv1.PublishRequest).Messages[0].Body = bytes.Clone(data)
 		return nil

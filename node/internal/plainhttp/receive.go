@@ -9,13 +9,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // noBody refuses a body, so that `curl -d max=10` is not ignored. Some libraries cannot send less than {}.
-var noBody = &intake.Procedure{Raw: &intake.Raw{
+var noBody = &admission.Procedure{Raw: &admission.Raw{
 	Decode: func(data []byte, _ proto.Message) error {
 		if !isEmpty(data) {
 			return code.New(code.InvalidArgument, "body: a receive takes none: put its parameters in the URL")

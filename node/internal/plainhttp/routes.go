@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
 
@@ -15,7 +15,7 @@ import (
 type route struct {
 	procedure  string
 	parameters []string
-	body       *intake.Procedure
+	body       *admission.Procedure
 	serve      handler
 }
 

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tierq/tierq/internal/jsonfault"
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -26,7 +26,7 @@ const (
 	maxReceiptsBytes = 256 << 10
 )
 
-var receiptsBody = &intake.Procedure{Raw: &intake.Raw{Measure: measureReceipts, Decode: decodeReceipts}}
+var receiptsBody = &admission.Procedure{Raw: &admission.Raw{Measure: measureReceipts, Decode: decodeReceipts}}
 
 // measureReceipts counts by the commas, of which a receipt has none.
 func measureReceipts(data []byte) (int, error) {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tierq/tierq/node/internal/address"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 )
 
 // A host of the first release puts unspecified addresses into its answers. They end at the host that forwards.
@@ -23,7 +23,7 @@ func (r *Router) passAnswer(m proto.Message) {
 
 // passRefusal prepares another host's refusal for a client.
 func passRefusal(ce *connect.Error) error {
-	out := connect.NewError(ce.Code(), errors.New(address.Hide(refusal.PlainText(ce.Message()))))
+	out := connect.NewError(ce.Code(), errors.New(address.Hide(apierror.PlainText(ce.Message()))))
 	for _, d := range ce.Details() {
 		if value, err := d.Value(); err == nil && hideAddresses(value.ProtoReflect()) {
 			if d, err = connect.NewErrorDetail(value); err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -57,7 +57,7 @@ func carryTime(ctx context.Context) time.Duration {
 
 // leaderMoved says whether a call that was forwarded to a place has failed only because the leader is no longer there.
 func leaderMoved(to Place, err error) bool {
-	e := refusal.Of(err)
+	e := apierror.Of(err)
 	if to.Host == 0 || e.Effect != code.EffectNone {
 		return false
 	}

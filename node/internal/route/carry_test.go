@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -26,7 +26,7 @@ type refusingHost struct {
 func (h *refusingHost) RoundTrip(r *http.Request) (*http.Response, error) {
 	h.calls++
 	refused := connect.NewError(connect.CodeUnavailable, errors.New("refused"))
-	detail, err := connect.NewErrorDetail(refusal.Detail(h.with))
+	detail, err := connect.NewErrorDetail(apierror.Detail(h.with))
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func TestCarryRepeatsOnlyAfterTheLeaderHasMoved(t *testing.T) {
 			if err := carry(t.Context(), c.here, other, time.Second); c.carried {
 				require.NoError(t, err, "%+v", c)
 			} else {
-				require.Equal(t, c.there.Code, refusal.Of(err).Code)
+				require.Equal(t, c.there.Code, apierror.Of(err).Code)
 				require.Equal(t, 1, other.calls, "%+v", c)
 			}
 		}
@@ -100,7 +100,7 @@ func TestCarryEndsInTime(t *testing.T) {
 			began := time.Now()
 			err := carry(ctx, code.StaleLeader, &refusingHost{with: code.New(code.ShuttingDown, "")}, time.Hour)
 			cancel()
-			require.Equal(t, code.ShuttingDown, refusal.Of(err).Code)
+			require.Equal(t, code.ShuttingDown, apierror.Of(err).Code)
 			require.InDelta(t, takes, time.Since(began), float64(longestCarryPause))
 		}
 	})

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -70,7 +70,7 @@ func (r *Router) nextHop(asked uint64, err error) uint64 {
 	if err == nil {
 		return 0
 	}
-	e := refusal.Of(err)
+	e := apierror.Of(err)
 	next := cmp.Or(e.HomeHost, e.LeaderHost)
 	if !redirects(e) || e.Effect != code.EffectNone || next == asked || next == r.Self() {
 		return 0

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/intake"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/admission"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -228,7 +228,7 @@ func (g *gathering) ask(ctx context.Context, s *source, wait time.Duration) {
 // askRemote receives from another host, within the memory that the answer has here. stop ends ctx.
 func (g *gathering) askRemote(ctx context.Context, stop context.CancelFunc, host uint64,
 	m *tierqv1.ReceiveRequest) (*tierqv1.ReceiveResponse, error) {
-	answer := intake.AnswerOf(ctx)
+	answer := admission.AnswerOf(ctx)
 	if answer == nil {
 		return g.router.poll(ctx, host, m)
 	}
@@ -273,7 +273,7 @@ func (g *gathering) take(a answer) {
 	if s.stop = nil; a.stopped {
 		return
 	}
-	s.err, s.serves = a.err, a.err == nil || code.Is(refusal.Of(a.err), code.GroupPaused, code.ConsumerLimit)
+	s.err, s.serves = a.err, a.err == nil || code.Is(apierror.Of(a.err), code.GroupPaused, code.ConsumerLimit)
 	g.served, s.heldUp = g.served || s.serves, a.resp.GetHeldUp()
 	if slices.ContainsFunc(g.sources, func(s *source) bool { return s.serves }) {
 		g.lost = time.Time{}
@@ -283,7 +283,7 @@ func (g *gathering) take(a answer) {
 	switch {
 	case !s.serves:
 		s.next = time.Now().Add(shortPoll)
-		g.add(refusal.Of(a.err).HomeHost)
+		g.add(apierror.Of(a.err).HomeHost)
 	case a.err == nil:
 		s.elsewhere, g.out.Partitions = a.resp.Elsewhere, max(g.out.Partitions, a.resp.Partitions)
 		for _, e := range s.elsewhere {
@@ -350,7 +350,7 @@ func (g *gathering) refusedNow() (err error) {
 		if s.err == nil {
 			continue
 		}
-		switch e := refusal.Of(s.err); {
+		switch e := apierror.Of(s.err); {
 		case e.Code == code.ConsumerLimit && e.RetryAfterMs > 0:
 			return s.err
 		case !s.serves && !moving(e) && !e.IsUnreadable():
@@ -368,7 +368,7 @@ func (g *gathering) refusedNow() (err error) {
 func (g *gathering) refusedAtEnd() error {
 	var failed error
 	for _, s := range g.sources {
-		if s.err != nil && (s.serves || refusal.Of(s.err).IsUnreadable()) {
+		if s.err != nil && (s.serves || apierror.Of(s.err).IsUnreadable()) {
 			return s.err
 		}
 		failed = cmp.Or(failed, s.err)
@@ -419,7 +419,7 @@ func redirects(e *code.Error) bool {
 // Unreached is the refusal of a forwarded call that no home has served. err is the last failure, or nil.
 func Unreached(err error) error {
 	if err != nil {
-		if e := refusal.Of(err); e.Effect == code.EffectNone && !redirects(e) && e.Code != code.Unavailable {
+		if e := apierror.Of(err); e.Effect == code.EffectNone && !redirects(e) && e.Code != code.Unavailable {
 			return err
 		}
 	}

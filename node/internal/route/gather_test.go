@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -45,7 +45,7 @@ func TestReceiveWithoutAHomeIsRefused(t *testing.T) {
 					})
 				require.InDelta(t, c.ends, time.Since(began), float64(600*time.Millisecond))
 				if require.Equal(t, c.refused, err != nil, err); c.refused {
-					require.Equal(t, code.NoLeader, refusal.Of(err).Code)
+					require.Equal(t, code.NoLeader, apierror.Of(err).Code)
 				}
 			})
 		})

@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -55,7 +55,7 @@ func Everywhere[Req, Resp any](ctx context.Context, r *Router, queueName string,
 				errs[i] = OfPartition(uint32(p), errs[i])
 			}
 			switch {
-			case p >= open && refusal.Of(errs[i]).Code == code.UnknownGroup:
+			case p >= open && apierror.Of(errs[i]).Code == code.UnknownGroup:
 				absent[shards[p]] = true // it is made later, as it is in partition 0 then
 			case p >= open && comes(errs[i]):
 				waits = errs[i]
@@ -85,7 +85,7 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // comes says whether a partition that is not open refuses a call because it is not there yet, or not any more.
 func comes(err error) bool {
-	c := refusal.Of(err).Code
+	c := apierror.Of(err).Code
 	return c == code.UnknownPartition || c == code.QueueRetired || c.Info().Class == code.ClassTransient || c.Info().Class == code.ClassRenegotiate
 }
 

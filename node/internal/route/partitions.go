@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -53,7 +53,7 @@ func OfPartition(p uint32, err error) error {
 		return err
 	}
 	out := *e
-	out.Text = fmt.Sprintf("partition %d: %s", p, refusal.Sentence(e))
+	out.Text = fmt.Sprintf("partition %d: %s", p, apierror.Sentence(e))
 	return &out
 }
 

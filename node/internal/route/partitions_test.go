@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -19,10 +19,10 @@ func TestSplitPublishOfUnknownOutcome(t *testing.T) {
 	maybe := &publishPart{request: &tierqv1.PublishRequest{}, places: []int{1}, err: code.Maybe(code.QuorumLost, nil, "")}
 	for _, parts := range [][]*publishPart{{none, maybe}, {maybe, none}} {
 		_, err := joinPublish(parts, 2)
-		require.Equal(t, tierqv1.Effect_EFFECT_MAYBE, refusal.DetailOf(err).GetEffect())
+		require.Equal(t, tierqv1.Effect_EFFECT_MAYBE, apierror.DetailOf(err).GetEffect())
 	}
 	_, err := joinPublish([]*publishPart{none, none}, 2)
-	require.Equal(t, tierqv1.Effect_EFFECT_NONE, refusal.DetailOf(err).GetEffect())
+	require.Equal(t, tierqv1.Effect_EFFECT_NONE, apierror.DetailOf(err).GetEffect())
 }
 
 // A walk goes on where it ended, whatever bounds it.

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -36,7 +36,7 @@ func Publish(ctx context.Context, h Handler[tierqv1.PublishRequest, tierqv1.Publ
 	if i := slices.IndexFunc(m.GetMessages(), exceeds); i >= 0 {
 		suspect = parts[slices.IndexFunc(parts, func(p *publishPart) bool { return slices.Contains(p.places, i) })]
 		suspect.send(ctx, h)
-		if suspect.err != nil && code.Is(refusal.Of(suspect.err), code.TooLarge, code.DelayTooLong) {
+		if suspect.err != nil && code.Is(apierror.Of(suspect.err), code.TooLarge, code.DelayTooLong) {
 			return nil, suspect.err
 		}
 	}
@@ -66,7 +66,7 @@ func (p *publishPart) send(ctx context.Context, h Handler[tierqv1.PublishRequest
 	if p.response, p.err = Call(ctx, h, p.request); p.err == nil {
 		return
 	}
-	e := *refusal.Of(p.err)
+	e := *apierror.Of(p.err)
 	if m := namedMessage.FindStringSubmatch(e.Text); m != nil {
 		if i, _ := strconv.Atoi(m[1]); i < len(p.places) && p.places[i] != i {
 			e.Text = fmt.Sprintf("messages[%d]%s", p.places[i], e.Text[len(m[0]):])
@@ -104,7 +104,7 @@ func joinPublish(parts []*publishPart, n int) (*tierqv1.PublishResponse, error) 
 	unknown := false
 	for _, p := range parts {
 		if p.err != nil {
-			e := refusal.DetailOf(p.err)
+			e := apierror.DetailOf(p.err)
 			if maybe := e.GetEffect() == tierqv1.Effect_EFFECT_MAYBE; failed == nil || maybe && !unknown {
 				failed, unknown = p.err, maybe
 			}

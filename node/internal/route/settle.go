@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -25,7 +25,7 @@ func Settle(receipts []string, shards []uint64,
 		if p := slices.Index(shards, shard); ok && p >= 0 {
 			places[p], parts[p] = append(places[p], i), append(parts[p], receipt)
 		} else {
-			out.Results[i] = refusal.SettleResult(code.New(code.InvalidReceipt, ""))
+			out.Results[i] = apierror.SettleResult(code.New(code.InvalidReceipt, ""))
 		}
 	}
 	if len(parts) == 0 { // The receipts may be wrong only because the group is.
@@ -47,7 +47,7 @@ func Settle(receipts []string, shards []uint64,
 			}
 			for j, i := range places[p] {
 				if err != nil {
-					out.Results[i] = refusal.SettleResult(refusal.Of(err))
+					out.Results[i] = apierror.SettleResult(apierror.Of(err))
 				} else {
 					out.Results[i] = resp.Results[j]
 				}
@@ -62,7 +62,7 @@ func Settle(receipts []string, shards []uint64,
 
 // refusesRequest reports whether a settle was refused for something else than its receipts or the state of a home.
 func refusesRequest(err error) bool {
-	return err != nil && code.Is(refusal.Of(err), code.UnknownGroup, code.UnknownQueue, code.InvalidName,
+	return err != nil && code.Is(apierror.Of(err), code.UnknownGroup, code.UnknownQueue, code.InvalidName,
 		code.InvalidArgument)
 }
 
@@ -95,12 +95,12 @@ func SettleAnywhere(ctx context.Context,
 		redirected := 0
 		for i, result := range out.GetResults() {
 			if redirects(&code.Error{Code: code.Code(result.Code)}) {
-				out.Results[i] = refusal.SettleResult(refusal.Of(Unreached(nil)))
+				out.Results[i] = apierror.SettleResult(apierror.Of(Unreached(nil)))
 				redirected++
 			}
 		}
 		if err != nil {
-			e := refusal.Of(err)
+			e := apierror.Of(err)
 			if e.Effect != code.EffectNone || !redirects(e) && e.Code != code.Unavailable {
 				return nil, err
 			}

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -81,7 +81,7 @@ func passes(err error) bool {
 
 // refused is code.Is for the refusals of all hosts.
 func refused(err error, codes ...code.Code) bool {
-	return err != nil && code.Is(refusal.Of(err), codes...)
+	return err != nil && code.Is(apierror.Of(err), codes...)
 }
 
 func noQueue() *wire.Fault { return wire.QueueDoesNotExist.With("The specified queue does not exist.") }
@@ -91,7 +91,7 @@ func (c *call) faultOf(err error) *wire.Fault {
 	if fault, own := errors.AsType[*wire.Fault](err); own {
 		return fault
 	}
-	e := refusal.Of(err)
+	e := apierror.Of(err)
 	if code.Of(err) != nil { // Another host has counted its own refusal.
 		c.OnRefusal(e.Code)
 	}
@@ -119,5 +119,5 @@ func (c *call) faultOf(err error) *wire.Fault {
 				zap.String("request", c.reply.RequestID), zap.Error(err))
 		}
 	}
-	return kind.With("%s: %s", e.Code, refusal.Sentence(e))
+	return kind.With("%s: %s", e.Code, apierror.Sentence(e))
 }

@@ -20,7 +20,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/sqs/sigv4"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
@@ -69,7 +69,7 @@ type Options struct {
 	Catalog  Catalog
 	Keys     Keys
 	Tasks    *movetask.Tasks
-	Gate     *intake.Gate
+	Gate     *admission.Gate
 	Trail    api.Trail
 	// Policies returns, by queue of the caller's tenant, the policy of one group as the hosts have lately reported it.
 	Policies func(ctx context.Context, group string) (map[string]*tierqv1.GroupConfig, error)
@@ -166,11 +166,11 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// A refused request passes the gate too, which gets the answer to a client that is still sending.
 	refusal := c.identify()
-	procedure := &intake.Procedure{
-		Raw:     &intake.Raw{Measure: measure, Decode: c.decode},
+	procedure := &admission.Procedure{
+		Raw:     &admission.Raw{Measure: measure, Decode: c.decode},
 		Publish: strings.HasPrefix(c.Action, "Send") || claim != asJSON && r.ContentLength > smallForm,
 	}
-	f.Gate.Serve(w, r, intake.Caller{Tenant: cmp.Or(c.caller.Tenant, catalog.DefaultTenant)}, procedure,
+	f.Gate.Serve(w, r, admission.Caller{Tenant: cmp.Or(c.caller.Tenant, catalog.DefaultTenant)}, procedure,
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if refusal != nil {
 				c.refuse(w, refusal)
@@ -210,11 +210,11 @@ func (c *call) decode(body []byte, _ proto.Message) (err error) {
 	return err
 }
 
-func (c *call) read(ctx context.Context) (*intake.Hold, error) {
+func (c *call) read(ctx context.Context) (*admission.Hold, error) {
 	if c.http.ContentLength > wire.MaxBodyBytes {
 		return nil, tooLarge()
 	}
-	hold, err := intake.CallOf(ctx).Receive(ctx, nil)
+	hold, err := admission.CallOf(ctx).Receive(ctx, nil)
 	if code.Is(err, code.TooLarge, code.BatchTooLarge) {
 		return nil, tooLarge()
 	}
@@ -251,7 +251,7 @@ func (c *call) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (c *call) run(ctx context.Context, hold *intake.Hold) (any, error) {
+func (c *call) run(ctx context.Context, hold *admission.Hold) (any, error) {
 	defer hold.Served()
 	a, err := c.action()
 	if err != nil {

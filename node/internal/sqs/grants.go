@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -45,7 +45,7 @@ func (c *call) permitAction(ctx context.Context, roles api.Role) error {
 
 func (c *call) permit(ctx context.Context, parameter string, roles api.Role, name string) error {
 	if err := api.Permit(ctx, parameter, roles, name); err != nil && name != "" {
-		return c.deny(code.NotPermitted, wire.AccessDenied, refusal.Of(err).Text+".")
+		return c.deny(code.NotPermitted, wire.AccessDenied, apierror.Of(err).Text+".")
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -118,7 +118,7 @@ func (c *call) await(ctx context.Context, q target, m *tierqv1.ReceiveRequest, e
 
 // receiveFault returns nil for a refusal that SQS shows as an empty queue.
 func receiveFault(q target, err error) error {
-	full := refused(err, code.ConsumerLimit) && refusal.Of(err).RetryAfterMs == 0 // Otherwise it is a tenant's quota.
+	full := refused(err, code.ConsumerLimit) && apierror.Of(err).RetryAfterMs == 0 // Otherwise it is a tenant's quota.
 	switch {
 	case refused(err, code.GroupPaused), full && q.fifo():
 		return nil

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -147,7 +147,7 @@ func (c *call) store(ctx context.Context, q *target, p *part) error {
 			}
 		}
 		err := c.publish(ctx, q, p, m)
-		unknown = unknown || err != nil && refusal.Of(err).Effect != code.EffectNone
+		unknown = unknown || err != nil && apierror.Of(err).Effect != code.EffectNone
 		return err
 	}
 	return persist(ctx, func(context.Context) error {

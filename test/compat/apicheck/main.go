@@ -6,6 +6,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"go/types"
@@ -88,9 +89,15 @@ func load(dir string) (*module, error) {
 	return m, nil
 }
 
+// renamed gives the present paths of internal packages that a record imports. Users cannot import such a package, so
+// its path is no part of the API.
+var renamed = map[string]string{
+	"github.com/tierq/tierq/node/internal/intake": "github.com/tierq/tierq/node/internal/admission",
+}
+
 // Import implements types.Importer.
 func (m *module) Import(path string) (*types.Package, error) {
-	if p, ok := m.all[path]; ok {
+	if p, ok := m.all[cmp.Or(renamed[path], path)]; ok {
 		return p, nil
 	}
 	return nil, fmt.Errorf("package %s: removed", path)

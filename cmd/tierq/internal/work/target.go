@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierq/tierq/internal/visible"
+	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/queue/client"
 )
 
@@ -45,7 +45,7 @@ func (f *failure) Error() string {
 
 // oneLine makes a target's output a line of printable UTF-8.
 func oneLine(text string) string {
-	separates := func(r rune) bool { return r == ' ' || visible.Hidden(r) }
+	separates := func(r rune) bool { return r == ' ' || escape.Hidden(r) }
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, ""), separates), " ")
 }
 

@@ -1,4 +1,4 @@
-// Reads the trail of admin acts from its newest end, in windows of addresses, as cmd/tierq/internal/acts does.
+// Reads the trail of admin acts from its newest end, in windows of addresses, as cmd/tierq/internal/auditread does.
 import type {CallOptions} from '@connectrpc/connect';
 
 import type {Trail} from '../gen/tierq/v1/monitor_pb';
