@@ -1,4 +1,4 @@
-# Targets of TierQ. `make` alone lists them.
+# `make` lists the targets. `make measure` lists the long runs, which are in a table at the end of this file.
 .DEFAULT_GOAL := help
 
 GO ?= go
@@ -44,7 +44,7 @@ release: ## write archives, packages for Debian, npm and pip, and checksums to d
 
 # The page of options reads the page of the command line, so the order matters.
 .PHONY: docs
-docs: ## write the generated pages in docs/reference anew
+docs: ## regenerate the generated pages in docs/reference
 	$(GO) test ./queue/code -run 'TestErrorsPage$$' -rewrite
 	$(GO) test ./node/internal/plainhttp -run 'TestOpenAPIPage$$' -rewrite
 	$(GO) test ./cmd/tierq -run 'TestReference$$' -update
@@ -67,10 +67,6 @@ test: ## the quick tier, which needs only Go
 .PHONY: test-all
 test-all: ## the quick tier and the integration tier: host processes, Chromium if on PATH, and large inputs
 	$(TEST_ALL) -timeout=25m $(ALL_PACKAGES)
-
-.PHONY: real-clock
-real-clock: ## both tiers, with all fleets on the real clock and TCP; on a quiet machine
-	TIERQ_TEST_CLOCK=real $(TEST_ALL) -count=1 -timeout=2h $(ALL_PACKAGES)
 
 .PHONY: check
 check: lint test race ## what must hold for every commit (tests included)
@@ -125,6 +121,20 @@ race: ## the core packages' short tests under the race detector
 race-compile: ## only the compiling of race
 	$(GO) list -race -test -export -f '{{""}}' $(CORE)
 
+.PHONY: sim
+sim: ## whole fleets on virtual time: the stories, fixed seeds and a part of each sweep (needs Linux on amd64)
+	$(GO) run ./test/sim
+
+.PHONY: bench-lint
+bench-lint: ## lint and compile the module test/bench, which the other targets do not reach
+	$(GO) -C test/bench mod tidy -diff
+	$(GO) -C test/bench vet ./...
+	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool ./...
+
+.PHONY: bench-check
+bench-check: bench-lint ## bench-lint, and the tests of test/bench
+	$(GO) -C test/bench test .
+
 ##@ Console
 
 PAGE := node/internal/console/page
@@ -136,7 +146,7 @@ $(PAGE)/node_modules/.package-lock.json: $(PAGE)/package-lock.json
 console-install: $(PAGE)/node_modules/.package-lock.json ## install the console's packages, axe-core too (needs Node)
 
 .PHONY: console
-console: $(PAGE)/node_modules/.package-lock.json ## build the console anew, after a change to its source, the runbook or a .proto (needs Node)
+console: $(PAGE)/node_modules/.package-lock.json ## rebuild the console, after a change to its source, the runbook or a .proto (needs Node)
 	cd $(PAGE) && npm run build
 
 .PHONY: console-check
@@ -173,7 +183,7 @@ compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host
 	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/upgrade -args -release="$$release/tierq"
 
 .PHONY: compat-record
-compat-record: ## write the records of RELEASE, by default the last, in test/compat/testdata anew (needs git history)
+compat-record: ## rewrite the records of RELEASE, by default the last, in test/compat/testdata (needs git history)
 	$(WITH_RELEASE) && $(GO) -C test/compat/apicheck run . record "$$release" ../testdata/$(RELEASE)/api.txt && \
 		{ test ! -d "$$release/queue/sdk" || $(MAKE) -C "$$release/queue/sdk/typescript" build; } && \
 		$(GO) test -count=1 -tags record -run TestRecord ./test/compat -args -release="$$release/tierq" -commit=$(RELEASE)
@@ -232,10 +242,6 @@ clients-install: ## install and compile the AWS SDKs in CLIENTS_DIR (needs Node 
 clients: clients-install ## AWS SDKs, Celery, gocloud.dev and the manual's SQS programs against real hosts (needs haproxy)
 	$(TEST_CLIENTS)
 
-.PHONY: clients-gap
-clients-gap: clients-install ## fail if a killed host stops an sqs-consumer program for over 3 s; on a quiet machine
-	$(TEST_CLIENTS) -run TestConsumerOverKills -args -gap=3s
-
 .PHONY: clients-check
 clients-check: ## lint and type-check the SDKs' side of test/clients (needs Node, and ruff of docs/examples/environment.yml)
 	$(MAKE) $(IN_CLIENTS) check
@@ -249,248 +255,310 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 	$(GO) mod download
 	$(GO) test -count=1 -parallel=4 -tags deploy ./test/deploy
 
-##@ Faults and drills
+##@ Long runs
 
-.PHONY: drills
-drills: ## what fault-quick adds to test-all: most drills of the runbook, gray failures, and kills under mutual TLS
-	$(TEST_ALL) -count=1 -p=1 -run 'TestFaultDrills|TestFaultGray|TestFaultKillLoop/mutual' \
-		./test/drill ./test/fault -args -drills
+# Only the command line sets NAME. Some systems have a variable of that name in the environment.
+NAME =
 
-.PHONY: fault-quick
-fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
-	$(TEST_ALL) -count=1 -run Fault $(FAULTS) -args -rounds=2 -drills
+.PHONY: measure
+measure: ## run the measurement NAME, as in `make measure NAME=cold`. Without NAME, list all long runs
+	$(if $(NAME),$(call named_run,measure),@$(LIST_RUNS))
 
 .PHONY: fault
-fault: ## every fault scenario, the drills and the measurements, with tables of their accounts; 40 minutes. SEED=… repeats one
+fault: ## run the fault test or soak NAME. Without NAME, run every fault scenario and drill; 40 minutes
+	$(if $(NAME),$(call named_run,fault),$(ALL_FAULTS))
+
+named_run = $(or $($(1).$(NAME)),@$(LIST_RUNS); echo; echo 'make $(1): unknown NAME "$(NAME)"' >&2; exit 2)
+
+LIST_RUNS = awk '/^\#\# / {about = substr($$0, 4)} /^define [a-z]+\./ {split($$2, run, "."); \
+	if (run[1] != kind) print "\nmake " (kind = run[1]) " NAME=…"; printf "  %-17s%s\n", run[2], about}' $(MAKEFILE_LIST)
+
+# Each scenario prints a table of what became of its messages. SEED=… repeats a run.
+define ALL_FAULTS
 	@status=0; for args in 'fault -silent=200 -account-steps=400 -letters=10000' \
 		'drill -rare-drills -outages=0' sqs 'measure -failover=20 -rolling=200 -idle=1000'; do \
 		(set -x; $(TEST_ALL) -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
 			-seed=$(SEED)) || status=1; \
 	done; exit $$status
 	$(MAKE) histories SEED=$(SEED)
+endef
 
-.PHONY: outages
-outages: ## every command and call in every state of trouble; ten minutes
+# The table of long runs. A row is a line of help and a recipe, named fault.NAME or measure.NAME. Begin no line
+# with +: `make -n` would also run the lines after it.
+
+# Fault tests and soaks
+
+## what fault-quick adds to test-all: most drills of the runbook, gray failures, and kills under mutual TLS
+define fault.drills
+	$(TEST_ALL) -count=1 -p=1 -run 'TestFaultDrills|TestFaultGray|TestFaultKillLoop/mutual' \
+		./test/drill ./test/fault -args -drills
+endef
+
+## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
+define fault.fault-quick
+	$(TEST_ALL) -count=1 -run Fault $(FAULTS) -args -rounds=2 -drills
+endef
+
+## every command and call during each kind of outage; ten minutes
+define fault.outages
 	$(TEST_ALL) -count=1 -timeout=3h -run TestFaultOutage -v ./test/drill -args -outages=0 $(if $(COLD),-cooling -seed=$(SEED))
+endef
 
-.PHONY: redrive
-redrive: ## a redrive of 10,000 letters while each host in turn is killed, and then frozen; a minute
+## a redrive of 10,000 dead letters while each host in turn is killed, and then frozen; a minute
+define fault.redrive
 	$(TEST_ALL) -count=1 -run TestFaultRedrive -v ./test/fault -args -letters=10000
+endef
 
-.PHONY: backups
-backups: ## 20 backups while dead letters, redrives and move tasks circle and hosts fail; each is restored and counted
+## 20 backups while messages move between queues and hosts fail; each is restored and counted
+define fault.backups
 	$(TEST_ALL) -count=1 -timeout=30m -run 'TestFaultBackup(sOfMovingLetters|WithoutTheCatalog)' -v ./test/fault -args -backups=20
+endef
 
-.PHONY: trail
-trail: ## 1,000 admin calls with a required trail, over 12 kills; a minute
+## 1,000 admin calls with a required audit log, over 12 kills; a minute
+define fault.trail
 	$(TEST_ALL) -count=1 -run TestFaultTrail -v ./test/fault -args -acts=1000
+endef
 
-.PHONY: rolling
-rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
+## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
+define fault.rolling
 	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
 	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
+endef
 
-.PHONY: layouts
-layouts: ## 100 queues through all layouts under load and kills, and the repair of dead hosts; on a quiet machine
+## 100 queues through all layouts under load and kills, and the repair of dead hosts; on a quiet machine
+define fault.layouts
 	$(TEST_ALL) -count=1 -timeout=1h -run 'TestFaultLayouts|TestFaultRepair' -v ./test/fault -args -crowd=100
+endef
 
-.PHONY: full-disk
-full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
+## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
+define fault.full-disk
 	$(TEST_ALL) -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks
+endef
 
-.PHONY: histories
-histories: ## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
+## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
+define fault.histories
 	$(GO) test -count=1 -run TestHistories -v ./node -args -history=60s -history-seed=$(SEED)
+endef
 
-.PHONY: login
-login: ## workers and producers with tokens of 10 s, while their issuer rotates its keys; five minutes
+## workers and producers with tokens of 10 s, while their issuer rotates its keys; five minutes
+define fault.login
 	$(TEST_ALL) -count=1 -run 'TestRenewalUnderLoad$$' -v ./node -args -renewal=5m
-
-##@ Simulation
-
-.PHONY: sim
-sim: ## whole fleets on virtual time: the stories, fixed seeds and a part of each sweep (needs Linux on amd64)
-	$(GO) run ./test/sim
+endef
 
 SEEDS ?= 2000
-
-.PHONY: sim-soak
-sim-soak: ## SEEDS (2000) fresh seeds, half as many of progress, the users' model, and every fsync of each sweep; 3 CPU hours
+## SEEDS (2000) fresh seeds, half as many of progress, the users' model, and every fsync of each sweep; 3 CPU hours
+define fault.sim-soak
 	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds $(SEEDS) -cover
 	$(GO) run ./test/sim -scenario progress -seed $(SEED) -seeds $$(($(SEEDS) / 2))
 	$(GO) run ./test/sim -scenario sweep -seed $(SEED) -seeds 2
 	$(GO) run ./test/sim -scenario model -seed $(SEED) -seeds 4
+endef
 
-.PHONY: sim-check
-sim-check: ## test the simulation itself: it must find each planted fault, and repeat 50 seeds exactly
+## test the simulation itself: it must find each planted fault, and repeat 50 seeds exactly
+define fault.sim-check
 	$(GO) run ./test/sim -plants -seed 400000 -seeds 200
 	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds 50 -repeat 3
+endef
 
-##@ Soaks
-
-.PHONY: soak
-soak: ## all random tests and long fault runs with a fresh seed; hours. SEED=… repeats one
+## all random tests and long fault runs with a fresh seed; hours. SEED=… repeats one
+define fault.soak
 	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(TEST_ALL) -count=1 -timeout=2h $(ALL_PACKAGES)
 	$(TEST_ALL) -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED) COLD=1
+endef
 
 DURATION ?= 2h
-
-.PHONY: soak-model
-soak-model: ## the users' model with a fresh seed, for DURATION (2h); prints the seed and what became of the messages
+## the users' model with a fresh seed, for DURATION (2h); prints what became of the messages
+define fault.soak-model
 	TIERQ_TEST_SEED=$(SEED) $(TEST_ALL) -count=1 -timeout=0 -run 'TestUsersModel$(if $(COLD),Cold)$$' -v ./node -args -model=$(DURATION)
+endef
 
-STEADY ?= 30m
-# How often a disk's size passes through in 30 minutes. A slow machine needs fewer turns.
-STEADY_TURNS ?= 10
+## both tiers, with all fleets on the real clock and TCP; on a quiet machine
+define fault.real-clock
+	TIERQ_TEST_CLOCK=real $(TEST_ALL) -count=1 -timeout=2h $(ALL_PACKAGES)
+endef
 
-.PHONY: steady
-steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
-	$(TEST_ALL) -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) \
-		-steady-turns=$(STEADY_TURNS) $(if $(COLD),-cooling)
-
-# The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
-.PHONY: race-all
-race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour
+# The programs that tests build also get the race detector. A race ends such a program, which fails its test.
+## all tests, the fault scenarios and drills among them, under the race detector; half an hour
+define fault.race-all
 	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h $(ALL_PACKAGES)
 	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
+endef
 
-.PHONY: fuzz
-fuzz: ## every decoder for 20 s each
+## every decoder for 20 s each
+define fault.fuzz
 	@for p in $$($(GO) list ./...); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
 		$(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime 20s $$p || exit 1; done; done
+endef
 
 ROUNDS ?= 2
-
-.PHONY: flake
-flake: ## both tiers beside a busy CPU, then with GOMAXPROCS=1, ROUNDS times; TIERQ_TEST_CLOCK=real starves the fleets too
+## both tiers beside a busy CPU, then with GOMAXPROCS=1, ROUNDS times; TIERQ_TEST_CLOCK=real starves the fleets too
+define fault.flake
 	GO=$(GO) .ci/flake $(ROUNDS) -tags integration ./...
+endef
 
-##@ Measurements
+# Measurements
 
-.PHONY: bench
-bench: ## the benchmarks; prints ratios within one run
+## the benchmarks; prints ratios within one run
+define measure.bench
 	$(GO) test -run '^$$' -bench . -benchmem ./queue ./queue/home ./wal ./node
+endef
 
-.PHONY: bench-peers
-bench-peers: ## TierQ beside its last release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
+# BENCH adds flags, as in BENCH='-rows short'.
+## TierQ beside its last release, JetStream, and test/bench/environment.yml if on PATH (needs git history)
+define measure.bench-peers
 	export CGO_ENABLED=0 && $(WITH_RELEASE) && \
 		$(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" -old-source "$$release" $(BENCH)
+endef
 
-.PHONY: bench-workers
-bench-workers: ## TypeScript beside BullMQ, Python beside Celery, and tierq work (needs Node and queue/sdk/bench-environment.yml)
+## TypeScript beside BullMQ, Python beside Celery, and tierq work (needs Node and queue/sdk/bench-environment.yml)
+define measure.bench-workers
 	$(MAKE) -C queue/sdk/typescript build
 	cd queue/sdk/typescript/bench && npm ci --ignore-scripts --no-audit --no-fund
 	$(GO) test -count=1 -timeout=30m -tags examples -run TestThroughput -v ./test/examples -throughput=3
+endef
 
-.PHONY: bench-check
-bench-check: ## lint and test the module test/bench, which the other targets do not reach
-	$(GO) -C test/bench mod tidy -diff
-	$(GO) -C test/bench vet ./...
-	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool ./...
-	$(GO) -C test/bench test .
-
-.PHONY: bench-forward
-bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
+## forwarded consumers beside direct ones, in one run; on a quiet machine
+define measure.bench-forward
 	$(TEST_ALL) -count=1 -run TestForwardingCost -v ./test/measure -args -forwarding
+endef
 
-.PHONY: bench-sqs
-bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
+## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
+define measure.bench-sqs
 	$(TEST_ALL) -count=1 -timeout=30m -run TestSQSCost -v ./test/measure -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
+endef
 
-.PHONY: bench-fair
-bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
+## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
+define measure.bench-fair
 	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
+endef
 
 # Both programs are linked with the same flags, so that only their code differs.
-.PHONY: bench-dispatch
-bench-dispatch: ## limits and priorities behind 1,000,000 messages (needs git history); half an hour, on a quiet machine
+## limits and priorities behind 1,000,000 messages (needs git history); half an hour, on a quiet machine
+define measure.bench-dispatch
 	$(WITH_RELEASE) && $(GO) build -buildvcs=false -ldflags='-s -w' -o "$$release/now" ./cmd/tierq && \
 		$(TEST_ALL) -count=1 -timeout=60m -run TestDispatch -v ./test/measure -args -dispatch=1000000 \
 		-release="$$release/tierq" -tierq="$$release/now"
 	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
+endef
 
-.PHONY: bench-filters
-bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second, also unmatched; five minutes, on a quiet machine
+## filters behind 1,000,000 messages, and at 10,000 publishes a second; five minutes, on a quiet machine
+define measure.bench-filters
 	$(TEST_ALL) -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
+endef
 
-.PHONY: bench-access
-bench-access: ## publishes with a limited token and a JWT, beside a plain token; five minutes, on a quiet machine
+## publishes with a limited token and a JWT, beside a plain token; five minutes, on a quiet machine
+define measure.bench-access
 	$(TEST_ALL) -count=1 -timeout=20m -run TestAccessCost -v ./test/measure -args -access-turns=200
+endef
 
-.PHONY: bench-search
-bench-search: ## finding and acting among 1,000,000 messages, and publishes beside a search through 1 GiB; five minutes, on a quiet machine
+## searches and bulk actions among 1,000,000 messages, and through 1 GiB; five minutes, on a quiet machine
+define measure.bench-search
 	$(TEST_ALL) -count=1 -timeout=20m -run TestSearch -v ./test/measure -args -dispatch=1000000
 	$(TEST_ALL) -count=1 -timeout=20m -run TestConsoleSearchOfMany -v ./test/console -args -orders=1000000
+endef
 
-.PHONY: bench-schedules
-bench-schedules: ## schedules over 20 kills of the leader, in a sleeping partition, and in every zone; 15 minutes
+## schedules over 20 kills of the leader, in a sleeping partition, and in every zone; 15 minutes
+define measure.bench-schedules
 	$(TEST_ALL) -count=1 -timeout=40m -run TestSchedules -v ./test/measure -args -dispatch=1
 	$(TEST_ALL) -count=1 -run TestDailyTimesInEveryZone -v ./internal/timetable
+endef
 
-.PHONY: bench-console
-bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
+## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
+define measure.bench-console
 	$(TEST_ALL) -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000
+endef
 
-.PHONY: bench-catchup
-bench-catchup: ## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
+## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
+define measure.bench-catchup
 	$(TEST_ALL) -count=1 -timeout=60m -run TestCatchUpCost -v ./test/measure -args -catchup=1024
+endef
 
-.PHONY: checkpoints
-checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
+## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
+define measure.checkpoints
 	$(TEST_ALL) -count=1 -timeout=40m -run TestCheckpointCost -v ./test/measure -args -checkpoints
+endef
 
-.PHONY: failover
-failover: ## what 20 kills and planned moves cost a publisher and a consumer
+## fail if a killed host stops an sqs-consumer program for over 3 s; on a quiet machine
+define measure.clients-gap
+	$(MAKE) clients-install
+	$(TEST_CLIENTS) -run TestConsumerOverKills -args -gap=3s
+endef
+
+QUEUES ?= 100000
+WAITING ?= 2000
+## the cost of QUEUES (100000) idle queues, WAITING (2000) with a consumer; up to two hours, on a quiet machine
+define measure.cold
+	$(TEST_ALL) -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES) -cold-waiting=$(WAITING)
+endef
+
+## what 20 kills and planned moves cost a publisher and a consumer
+define measure.failover
 	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
+endef
 
 ROW ?=
 FAULT_FOR ?= 20s
 SLOW_FOR ?= 30s
 ROUND_TRIP ?= 300ms
 HEALTHY_FOR ?= 10m
-
-.PHONY: gray
-gray: ## sick hosts; 35 minutes, as root (needs haproxy). ROW=Resume, SlowDisk, FarWitness or HealthyFleet picks one
+## degraded hosts; 35 minutes, as root (needs haproxy). ROW=Resume, SlowDisk, FarWitness or HealthyFleet picks one
+define measure.gray
 	@status=0; for args in 'fault -drills -gray-fault=$(FAULT_FOR)' \
 		'measure -gray-slow=$(SLOW_FOR) -gray-round-trip=$(ROUND_TRIP) -gray-healthy=$(HEALTHY_FOR)'; do \
 		(set -x; $(TEST_ALL) -count=1 -timeout=0 -parallel=1 -run 'Gray$(ROW)' -v ./test/$$args) || status=1; \
 	done; exit $$status
+endef
 
-.PHONY: idle
-idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
+## the cost of 1,000 idle queues, beside the last release (needs git history); on a quiet machine
+define measure.idle
 	$(WITH_RELEASE) && $(TEST_ALL) -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
 		-release="$$release/tierq"
+endef
 
-QUEUES ?= 100000
-WAITING ?= 2000
-
-.PHONY: cold
-cold: ## what QUEUES (100000) idle queues, WAITING (2000) with a consumer, cost two full hosts and a witness; up to two hours, on a quiet machine
-	$(TEST_ALL) -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES) -cold-waiting=$(WAITING)
-
-.PHONY: measure-lag
-measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
+## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
+define measure.measure-lag
 	$(GO) test -count=1 -timeout=20m -run 'TestMeasure(HeldApply|SlowLink)' -v ./node -args -measure-lag
+endef
 
-ACTS ?= .
-
-.PHONY: neighbours
-neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
-	$(TEST_ALL) -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
-
-.PHONY: memory
+# LOADS=flood picks loads. AGAINST is the path of another tierq program, which runs the same loads without a limit.
 MEMORY ?= 512,1024,3072
-# AGAINST is the path of another tierq program, which then runs the same loads without a limit.
-memory: ## hosts of MEMORY MiB under floods, backlogs, slow clients, catch-ups and backups; 30 minutes. LOADS=flood picks loads
+## hosts of MEMORY MiB under floods, backlogs, slow clients, catch-ups and backups; 30 minutes
+define measure.memory
 	$(TEST_ALL) -count=1 -timeout=2h -run 'TestMemory/.*/$(LOADS)' -v ./test/measure -args -memory=$(MEMORY) \
 		$(if $(AGAINST),-release=$(AGAINST))
+endef
 
-.PHONY: pace
-pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
+ACTS ?= .
+## a quiet tenant beside one that exceeds every limit; on a quiet machine. ACTS=leases picks loads
+define measure.neighbours
+	$(TEST_ALL) -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
+endef
+
+## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
+define measure.pace
 	$(TEST_ALL) -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s
+endef
 
-.PHONY: scale
-scale: ## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine
+## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine
+define measure.scale
 	$(TEST_ALL) -count=1 -timeout=1h -run Scale -v ./test/measure -args -scale=10000000
+endef
+
+STEADY ?= 30m
+# How often a disk's size passes through in 30 minutes. A slow machine needs fewer turns.
+STEADY_TURNS ?= 10
+## an even load on disks of 3 GiB for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
+define measure.steady
+	$(TEST_ALL) -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) \
+		-steady-turns=$(STEADY_TURNS) $(if $(COLD),-cooling)
+endef
+
+# A run's name alone is short for the same run: `make cold` is `make measure NAME=cold`. This rule follows the table,
+# because it reads the rows' names.
+RUNS := $(subst .,,$(suffix $(filter fault.% measure.%,$(.VARIABLES))))
+
+.PHONY: $(RUNS)
+$(RUNS):
+	$(fault.$@)$(measure.$@)

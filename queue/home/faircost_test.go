@@ -100,7 +100,7 @@ func every(ctx context.Context, d time.Duration, f func()) {
 // second, ten quiet keys get ten each, and eight consumers take up to 4,000 in all.
 func TestFairCost(t *testing.T) {
 	if *fairBacklog == 0 {
-		t.Skip("a measurement: run `make bench-fair`")
+		t.Skip("a measurement: run `make measure NAME=bench-fair`")
 	}
 	noisy, quiet := func(int) string { return "noisy" }, func(i int) string { return fmt.Sprint("quiet", i) }
 	s := newSoloShard(t, fair)
@@ -159,7 +159,7 @@ func TestFairCost(t *testing.T) {
 // The rate of one consumer that drains a backlog, with and without the option: the best of three turns.
 func TestFairCostOfADrain(t *testing.T) {
 	if *fairBacklog == 0 {
-		t.Skip("a measurement: run `make bench-fair`")
+		t.Skip("a measurement: run `make measure NAME=bench-fair`")
 	}
 	for _, keys := range []int{0, 1, 5, 1000} {
 		var rates [2]float64
@@ -192,7 +192,7 @@ func drainRate(t *testing.T, c queue.GroupConfig, keys int) float64 {
 // The live heap of a home that has crossed the backlogs of closed keys.
 func TestSlowKeyMemory(t *testing.T) {
 	if *fairBacklog == 0 {
-		t.Skip("a measurement: run `make bench-dispatch`")
+		t.Skip("a measurement: run `make measure NAME=bench-dispatch`")
 	}
 	for _, keys := range []int{1, 1000} {
 		bothOrders(t, func(t *testing.T, o queue.QueueOptions) {

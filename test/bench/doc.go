@@ -6,9 +6,9 @@
 //
 // Usage, from the repository's root:
 //
-//	make bench-peers                                    # three rounds, beside the release
-//	make bench-peers BENCH='-rows short,features'       # two of the parts
-//	make bench-peers BENCH='-rows short -rtt 1ms'       # as if in different zones; needs root and iproute2
+//	make measure NAME=bench-peers                               # three rounds, beside the release
+//	make measure NAME=bench-peers BENCH='-rows short,features'  # two of the parts
+//	make measure NAME=bench-peers BENCH='-rows short -rtt 1ms'  # as if in different zones; needs root and iproute2
 //	go -C test/bench run . -only tierq,nats -rows '48 queues'
 //	go -C test/bench run . -only tierq -rate 5000 -crowd 20s -profiles /tmp/profiles
 //

@@ -1,4 +1,5 @@
-# The peers of `make bench-peers` and `make bench-sqs`, from conda-forge: micromamba create -f environment.yml
+# The peers of `make measure NAME=bench-peers` and `make measure NAME=bench-sqs`, from conda-forge:
+# micromamba create -f environment.yml
 name: tierq-bench
 channels: [conda-forge]
 dependencies:

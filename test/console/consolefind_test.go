@@ -126,7 +126,7 @@ var orders = flag.Int("orders", 0, "search so many messages from the page")
 func TestConsoleSearchOfMany(t *testing.T) {
 	const backoffs = 10_000
 	if *orders == 0 {
-		t.Skip("a measurement: run `make bench-search`")
+		t.Skip("a measurement: run `make measure NAME=bench-search`")
 	}
 	browser.Require(t)
 	f := rig.NewFleet(t, 2, 1)

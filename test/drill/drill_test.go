@@ -102,7 +102,7 @@ func TestFaultDrill(t *testing.T) {
 func TestFaultDrills(t *testing.T) {
 	rig.NeedsProcesses(t)
 	if !rig.Flags.Drills {
-		t.Skip("takes minutes: run with -drills, as make drills does")
+		t.Skip("takes minutes: run with -drills, as `make fault NAME=drills` does")
 	}
 	t.Run("shared", func(t *testing.T) {
 		t.Parallel()

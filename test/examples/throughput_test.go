@@ -35,7 +35,7 @@ type rates struct {
 // TestThroughput drains empty jobs at a concurrency of 64, and prints the medians and ratios of one run.
 func TestThroughput(t *testing.T) {
 	if *throughputRounds == 0 {
-		t.Skip("a measurement: run `make bench-workers`")
+		t.Skip("a measurement: run `make measure NAME=bench-workers`")
 	}
 	f := rig.NewFleet(t, 2, 1)
 	admin, redis := f.Client(client.Options{}), startRedis(f)

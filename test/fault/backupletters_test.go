@@ -286,7 +286,7 @@ func TestFaultBackupThatDies(t *testing.T) {
 func TestFaultBackupWithoutTheCatalog(t *testing.T) {
 	rig.NeedsProcesses(t)
 	if *backups <= 2 {
-		t.Skip("make backups runs it")
+		t.Skip("run `make fault NAME=backups`")
 	}
 	t.Parallel()
 	f := rig.NewFleet(t, 7, 0)

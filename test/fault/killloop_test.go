@@ -33,7 +33,7 @@ func TestFaultKillLoop(t *testing.T) {
 	}
 	t.Run("mutual TLS", func(t *testing.T) {
 		if !rig.Flags.Drills {
-			t.Skip("takes a minute: run with -drills, as make drills does")
+			t.Skip("takes a minute: run with -drills, as `make fault NAME=drills` does")
 		}
 		t.Parallel()
 		f := rig.LayFleet(t, 2, 1)

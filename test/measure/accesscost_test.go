@@ -28,7 +28,7 @@ var accessTurns = flag.Int("access-turns", 0, "turns of each token in TestAccess
 // and a second plain token shows the noise.
 func TestAccessCost(t *testing.T) {
 	if *accessTurns == 0 {
-		t.Skip("make bench-access runs it")
+		t.Skip("a measurement: run `make measure NAME=bench-access`")
 	}
 	grants := []string{"produce:q"} // the last that is looked at
 	for len(grants) < 32 {

@@ -30,7 +30,7 @@ type dispatchFleet struct {
 
 func newDispatchFleet(t *testing.T) dispatchFleet {
 	if *dispatchBacklog == 0 {
-		t.Skip("a measurement: run `make bench-dispatch`, `bench-filters`, `bench-schedules` or `bench-search`")
+		t.Skip("a measurement: run `make measure NAME=bench-dispatch`, or bench-filters, bench-schedules or bench-search")
 	}
 	f := rig.NewFleet(t, 2, 1)
 	return dispatchFleet{f, f.Client(client.Options{})}

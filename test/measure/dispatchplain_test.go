@@ -32,7 +32,7 @@ var plainQueues = []plainQueue{
 // the ratios counts. Each round has new fleets, because two fleets of one program can differ by 6 % for minutes.
 func TestDispatchWithoutLimits(t *testing.T) {
 	if *dispatchBacklog == 0 || rig.Flags.Release == "" {
-		t.Skip("a measurement: run `make bench-dispatch`")
+		t.Skip("a measurement: run `make measure NAME=bench-dispatch`")
 	}
 	const rounds = 7
 	ratios := map[string][]float64{}

@@ -25,7 +25,7 @@ var forwardingFlag = flag.Bool("forwarding", false, "measure forwarded consumers
 // home of a single partition is the other host, so every message is forwarded. Four partitions have homes on both.
 func TestForwardingCost(t *testing.T) {
 	if !*forwardingFlag {
-		t.Skip("a measurement: run `make bench-forward`")
+		t.Skip("a measurement: run `make measure NAME=bench-forward`")
 	}
 	const rounds = 5
 	f := rig.NewFleet(t, 2, 1)

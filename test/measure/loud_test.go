@@ -74,7 +74,7 @@ func (r loudReport) answers() string {
 // TestLoudNeighbour is the loud tenant's process of TestNeighbours.
 func TestLoudNeighbour(t *testing.T) {
 	if *loudFlag == "" {
-		t.Skip("a part of `make neighbours`")
+		t.Skip("a part of `make measure NAME=neighbours`")
 	}
 	l := &loudTenant{T: t, report: loudReport{Answers: map[string]int{}}}
 	require.NoError(t, json.Unmarshal([]byte(*loudFlag), &l.loudOrder))

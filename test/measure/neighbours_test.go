@@ -41,7 +41,7 @@ const (
 // and consumes. The test fails on an error of the quiet tenant. Memory and times are only printed.
 func TestNeighbours(t *testing.T) {
 	if *neighboursFlag == "" {
-		t.Skip("a benchmark: run `make neighbours`")
+		t.Skip("a benchmark: run `make measure NAME=neighbours`")
 	}
 	n := openNeighbours(t)
 	quiet := startQuiet(t, n.quiet)

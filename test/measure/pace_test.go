@@ -34,7 +34,7 @@ type paceRow struct {
 // the middle third. The charge covers messages, dedup ids and delays.
 func TestRemoversKeepPace(t *testing.T) {
 	if *paceFlag == 0 {
-		t.Skip("a measurement: run `make pace`")
+		t.Skip("a measurement: run `make measure NAME=pace`")
 	}
 	for name, row := range map[string]paceRow{
 		"ttl":       {options: &tierqv1.QueueOptions{TtlMs: 2000}},

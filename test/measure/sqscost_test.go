@@ -48,7 +48,7 @@ type costFigures struct{ rate, p50Ms, p99Ms float64 }
 // both queues and is their home, so that no forwarding hides the cost of an API.
 func TestSQSCost(t *testing.T) {
 	if *sqsCostFlag == 0 {
-		t.Skip("a measurement: run `make bench-sqs`")
+		t.Skip("a measurement: run `make measure NAME=bench-sqs`")
 	}
 	f := rig.NewFleet(t, 3, 0)
 	h, c := f.Hosts[0], f.Client(client.Options{})

@@ -61,7 +61,7 @@ type pace struct {
 // yardsticks of the same moments, because a shared machine's speed moves by more than the bound.
 func TestSteady(t *testing.T) {
 	if *steadyFlag == 0 {
-		t.Skip("takes half an hour and mounts file systems: run make steady")
+		t.Skip("takes half an hour and mounts file systems: run `make measure NAME=steady`")
 	}
 	require.Zero(t, os.Geteuid(), "mounts file systems: run as root")
 	f := rig.LayFleet(t, 2, 1)

@@ -22,7 +22,7 @@ import (
 func TestFiltersUnmatchedFlood(t *testing.T) {
 	const rate, batch, seconds, mib = 10_000, 100, 120, 1 << 20
 	if *dispatchBacklog == 0 {
-		t.Skip("a measurement: run `make bench-filters`")
+		t.Skip("a measurement: run `make measure NAME=bench-filters`")
 	}
 	fleet := rig.LayFleet(t, 2, 1)
 	for _, h := range fleet.Hosts {

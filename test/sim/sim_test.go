@@ -12,7 +12,7 @@ import (
 	"github.com/tierq/tierq/test/sim/internal/overlay"
 )
 
-// A change of the product may move the line of a plant, which only `make sim-check` would notice otherwise.
+// A change of the product may move the line of a plant. Otherwise only `make fault NAME=sim-check` would notice.
 func TestPlantsFitTheProduct(t *testing.T) {
 	files := overlay.Overlay{}
 	require.NoError(t, addPlants(files, "../.."))

@@ -1,5 +1,5 @@
 // Package testseed gives random tests their seeds. The seeds are fixed, so that a commit gets the same verdict twice,
-// unless the environment variable TIERQ_TEST_SEED names another. `make soak` sets the variable to a fresh number.
+// unless the environment variable TIERQ_TEST_SEED names another. `make fault NAME=soak` sets a fresh one.
 //
 // Importing the package also fixes the seed of every rapid test in the test binary. RAPID_SEED and -rapid.seed still
 // take precedence.
