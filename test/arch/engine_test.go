@@ -17,7 +17,7 @@ var (
 )
 
 func TestUpgradeRecipeNamesEachPrivatePartOfTheEngine(t *testing.T) {
-	page, err := os.ReadFile("../../CONTRIBUTING.md")
+	page, err := os.ReadFile("../../MAINTAINING.md")
 	require.NoError(t, err)
 	_, recipe, _ := strings.Cut(string(page), "## Upgrade dragonboat")
 	recipe, _, _ = strings.Cut(recipe, "\n## ")
@@ -36,7 +36,7 @@ func TestUpgradeRecipeNamesEachPrivatePartOfTheEngine(t *testing.T) {
 		for _, use := range uses {
 			found++
 			if !strings.Contains(recipe, "`"+path+"`") || !strings.Contains(recipe, "`"+string(use[1])+"`") {
-				t.Errorf(`"Upgrade dragonboat" in CONTRIBUTING.md must name %s of %s`, use[1], path)
+				t.Errorf(`"Upgrade dragonboat" in MAINTAINING.md must name %s of %s`, use[1], path)
 			}
 		}
 	})

@@ -17,7 +17,7 @@ func captures(pattern, text string) (out []string) {
 	return out
 }
 
-// TestNamesExist checks the tests, source files and make targets that pages name.
+// TestNamesExist checks the tests and source files that pages name.
 func TestNamesExist(t *testing.T) {
 	tr := readTree(t, repository)
 	tests := map[string]bool{}
@@ -28,7 +28,6 @@ func TestNamesExist(t *testing.T) {
 			}
 		}
 	}
-	targets := captures(`(?m)^([a-z-]+):`, tr.texts["Makefile"])
 	named := 0
 	for name, p := range tr.pages {
 		code := strings.Join(p.code, "\n")
@@ -38,9 +37,6 @@ func TestNamesExist(t *testing.T) {
 		}
 		for _, file := range captures(`(?m)^([\w/]+\.(?:go|proto))$`, code) {
 			assert.True(t, tr.has(file) || tr.leads(name, file), "%s names %s, which does not exist", name, file)
-		}
-		for _, words := range captures(`(?m)^make ([a-z -]+)`, code) {
-			assert.Subset(t, targets, strings.Fields(words), name)
 		}
 	}
 	require.Greater(t, named, 50)

@@ -34,12 +34,12 @@ type page struct {
 	code    []string // the text of code spans
 }
 
-var textExtensions = []string{".md", ".go", ".proto", ".yaml", ".json", ".txt"}
+var textExtensions = []string{".md", ".go", ".proto", ".yaml", ".yml", ".json", ".txt"}
 
 // leftOut reports whether a directory holds no text of today's product.
 func leftOut(dir string) bool {
 	name := path.Base(dir)
-	hidden := name[0] == '.' && dir != "." && dir != ".ci"
+	hidden := name[0] == '.' && dir != "." && dir != ".ci" && dir != ".github"
 	return hidden || name == "tierq-data" || name == "node_modules" || dir == "dist" ||
 		dir == "test/compat/testdata" || // records of the release
 		dir == "test/docs" // dead links on purpose

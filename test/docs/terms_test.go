@@ -3,6 +3,7 @@ package docs
 import (
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,16 +12,16 @@ import (
 
 // usualTerms maps the words that only this code base uses to the terms that a reader expects.
 var usualTerms = map[string]string{
-	`hand-?outs?|hand(?:s|ed)? out`:       "delivery, deliver",
-	`(?:admin|an|the) acts?`:              "admin operation, bulk action",
-	`(?:an?|each|every|any) front|fronts`: "API",
-	`told address(?:es)?`:                 "advertised address",
-	`anew`:                                "rebuild, again",
-	`mend(?:s|ed)?`:                       "fix, repair",
-	`sick hosts?`:                         "degraded host",
-	`first pause`:                         "initial backoff",
-	`(?:the|a|parked|moved|its) letters?`: "dead letter",
-	`the trail`:                           "audit log",
+	`hand-?outs?|hand(?:s|ed)? out`:           "delivery, deliver",
+	`(?:admin|an|the) acts?`:                  "admin operation, bulk action",
+	`(?:an?|each|every|any) front|fronts`:     "API",
+	`told address(?:es)?`:                     "advertised address",
+	`anew`:                                    "rebuild, again",
+	`mend(?:s|ed)?`:                           "fix, repair",
+	`sick hosts?`:                             "degraded host",
+	`first pause`:                             "initial backoff",
+	`(?:the|a|parked|moved|its|\d+) letters?`: "dead letter",
+	`(?:the|required) trail`:                  "audit log",
 }
 
 // notProse matches code, and the targets of links.
@@ -37,12 +38,21 @@ func privateWordsIn(page string) (found []string) {
 	return found
 }
 
+// otherPages are the pages outside docs that use the manual's terms.
+var otherPages = []string{"README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "MAINTAINING.md", "test/README.md"}
+
+// makefileProse returns the comments and the lines of help of a Makefile.
+func makefileProse(makefile string) string {
+	return strings.Join(captures(`(?m)(?:^| )#[#@]* (.*)`, makefile), "\n")
+}
+
 // TestManualUsesUsualTerms also covers the help, the error codes, the metrics and the API, by their generated pages.
 func TestManualUsesUsualTerms(t *testing.T) {
 	tr := readTree(t, repository)
+	assert.Empty(t, privateWordsIn(makefileProse(tr.texts["Makefile"])), "Makefile")
 	var guides strings.Builder
 	for name := range tr.pages {
-		if !strings.HasPrefix(name, "docs/") && name != "README.md" && name != "ARCHITECTURE.md" {
+		if !strings.HasPrefix(name, "docs/") && !slices.Contains(otherPages, name) {
 			continue
 		}
 		assert.Empty(t, privateWordsIn(tr.texts[name]), name)
@@ -67,4 +77,9 @@ func TestPrivateWordsAreFound(t *testing.T) {
 	} {
 		assert.Len(t, privateWordsIn(page), want, page)
 	}
+}
+
+func TestProseOfAMakefile(t *testing.T) {
+	const makefile = "# One.\n##@ Two\na: b ## three\n\trun -letters=1\n## four\ndefine fault.trail\n"
+	assert.Equal(t, "One.\nTwo\nthree\nfour", makefileProse(makefile))
 }
