@@ -126,9 +126,10 @@ sim: ## whole fleets on virtual time: the stories, fixed seeds and a part of eac
 	$(GO) run ./test/sim
 
 .PHONY: bench-lint
-bench-lint: ## lint and compile the module test/bench, which the other targets do not reach
+bench-lint: ## lint and build the module test/bench, which the other targets do not reach
 	$(GO) -C test/bench mod tidy -diff
 	$(GO) -C test/bench vet ./...
+	$(GO) -C test/bench build -ldflags='-s -w' -o /dev/null .
 	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool ./...
 
 .PHONY: bench-check

@@ -18,6 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
+        # short also lints and builds the module test/bench.
         tier: [short, fleet, outside, sim]
     runs-on: ubuntu-latest
     timeout-minutes: 45

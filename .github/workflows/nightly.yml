@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [sim-soak, sim-check, soak, real-clock, fault, race-all, fuzz, steady]
+        target: [sim-soak, sim-check, soak, real-clock, fault, race-all, fuzz, steady, bench-check]
     runs-on: ubuntu-latest
     timeout-minutes: 360
     # The tests mount file systems and make network namespaces, as root on Debian.
