@@ -22,7 +22,7 @@ func TestExports(t *testing.T) { fleettest.Run(t, testExports) }
 
 func testExports(t *testing.T) {
 	onOneFleet(t, 90*time.Second, map[string]func(*adminFleet){
-		"moves": testExportsOverMoves, "loops": testExportLoops, "full": testExportsToAFullQueue, "deleted": testExportsToADeletedQueue, "B16 ring": testB16Ring,
+		"moves": testExportsOverMoves, "loops": testExportLoops, "full": testExportsToAFullQueue, "deleted": testExportsToADeletedQueue, "ring": testExportRing,
 	})
 }
 
@@ -244,9 +244,9 @@ func testExportsToAFullQueue(f *adminFleet) {
 	require.Len(f.t, f.stored("full.dead"), 38)
 }
 
-// testB16Ring: a ring that got past the check, as two changes at once may. Messages go round a bounded number of times, only
+// testExportRing: a ring that got past the check, as two changes at once may. Messages go round a bounded number of times, only
 // when somebody has received them, and none is lost: in the end each lies where it died last, and can be drained.
-func testB16Ring(f *adminFleet) {
+func testExportRing(f *adminFleet) {
 	queues := []string{"ring.a", "ring.b"}
 	for i, name := range queues {
 		f.create(name, queue.QueueOptions{})

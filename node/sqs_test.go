@@ -24,13 +24,13 @@ func TestSQS(t *testing.T) { fleettest.Run(t, testSQS) }
 func testSQS(t *testing.T) {
 	s := sqsFleet(t, func(c *Config) { c.SQS.FIFOPartitions = 3 })
 	s.run("one connection", testSQSSharesAConnection)
-	s.run("B01 a stale handle touches no other lease", testSQSStaleHandles)
-	s.run("B03 long polls", testSQSLongPolls)
-	s.run("B06 attributes", testSQSAttributes)
-	s.run("B07 bodies", testSQSBodies)
-	s.run("B08 sizes", testSQSSizes)
-	s.run("B11 FIFO order", testSQSOrder)
-	s.run("B14 receives are counted", testSQSDeadLetters)
+	s.run("a stale handle touches no other lease", testSQSStaleHandles)
+	s.run("long polls", testSQSLongPolls)
+	s.run("attributes", testSQSAttributes)
+	s.run("bodies", testSQSBodies)
+	s.run("sizes", testSQSSizes)
+	s.run("FIFO order", testSQSOrder)
+	s.run("receives are counted", testSQSDeadLetters)
 	s.run("partitions", testSQSPartitions)
 	s.run("native clients", testSQSBesideNativeClients)
 	s.run("queues", testSQSQueues)
@@ -401,7 +401,6 @@ func testSQSOverTime(t *testing.T) {
 	testSQSDelayOfStoredMessages(s, pass)
 }
 
-// B13 and B18.
 func testSQSDedupAndPurge(s sqsClient, pass func(seconds int)) {
 	const q = "dedup.fifo"
 	s.create(q, nil)
@@ -435,7 +434,7 @@ func testSQSDedupAndPurge(s sqsClient, pass func(seconds int)) {
 	s.counts(q, 0, 0, 0)
 }
 
-// B17. Each step leaves 200 s to a slow machine.
+// Each step leaves 200 s to a slow machine.
 func testSQSRetention(s sqsClient, pass func(seconds int)) {
 	for _, suffix := range []string{"", ".fifo"} {
 		attributes, ids := members{"MessageRetentionPeriod": "1000"}, []any{"MessageGroupId", "g"}

@@ -85,7 +85,7 @@ func sqsQueueFaults() []sqsFault {
 		{"SetQueueAttributes", "q", set("VisibilityTimeout", "43201"), "InvalidAttributeValue", "VisibilityTimeout"},
 		{"SetQueueAttributes", "q", set("Policy", "{"), "InvalidAttributeValue", "Policy"},
 		{"SetQueueAttributes", "q.fifo", set("FifoQueue", "false"), "InvalidAttributeValue", "Modifying queue type"},
-		// B16: no ring of dead-letter queues.
+		// No ring of dead-letter queues.
 		{"SetQueueAttributes", "q", members{"Attributes": redriveTo("q", 1)}, sqsInvalid, "its own"},
 		{"SetQueueAttributes", "dead", members{"Attributes": redriveTo("q", 1)}, sqsInvalid, "dead -> q -> dead"},
 		{"ListQueues", "", members{"MaxResults": 1001}, sqsInvalid, "MaxResults"},
@@ -140,11 +140,11 @@ func sqsMessageFaults() []sqsFault {
 		{"ReceiveMessage", "busy", nil, "OverLimit", "in flight"},
 		{"DeleteMessage", "q", members{"ReceiptHandle": "X"}, "ReceiptHandleIsInvalid", `handle "X" is not a valid`},
 	}
-	for _, text := range []string{"\x00", "\x01", "\x0b", "\x1f", "\ufffe", "\uffff"} { // B07
+	for _, text := range []string{"\x00", "\x01", "\x0b", "\x1f", "\ufffe", "\uffff"} {
 		faults = append(faults,
 			sqsFault{"SendMessage", "q", members{"MessageBody": text}, "InvalidMessageContents", ""})
 	}
-	for _, action := range []string{"SendMessageBatch", "DeleteMessageBatch", "ChangeMessageVisibilityBatch"} { // B08
+	for _, action := range []string{"SendMessageBatch", "DeleteMessageBatch", "ChangeMessageVisibilityBatch"} {
 		faults = append(faults,
 			sqsFault{action, "q", nil, "EmptyBatchRequest", ""},
 			sqsFault{action, "q", batch(11, nil), "TooManyEntriesInBatchRequest", "are 10. You have sent 11."},
@@ -222,7 +222,7 @@ func testSQSFaults(t *testing.T) {
 		foreign.header = http.Header{"Origin": {"https://other.example"}}
 		s.requireFault(foreign.try("SendMessage", members{"QueueUrl": "q", "MessageBody": "x"}), 403, "AccessDenied")
 	}
-	for _, broken := range []string{`\ud800`, "\x80", "\xc3\x28"} { // B07
+	for _, broken := range []string{`\ud800`, "\x80", "\xc3\x28"} {
 		s.requireFault(s.raw("SendMessage", `{"QueueUrl":"q","MessageBody":"`+broken+`"}`), 400,
 			"InvalidMessageContents")
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tierq/tierq/queue/queuetest"
 )
 
-// Bugs that other queues have had, named by their number in the project's list, at the state machine.
+// These tests check the state machine for bugs that other queues have had.
 
 // said publishes messages of one producer with rising seqs.
 func said(stamp queue.Stamp, id uint64, low queue.Seq, seqs ...queue.Seq) *queue.Enqueue {
@@ -31,8 +31,8 @@ func finishAll(t *testing.T, m *queuetest.Machine, g queue.GroupID, stamp queue.
 	require.Zero(t, m.Meta().Counters.Messages)
 }
 
-// B13: a dedup id holds through consumption, reclaim, purge and restart, is not prolonged by a repeat, and ends with its window.
-func TestB13DedupOutlivesItsMessage(t *testing.T) {
+// A dedup id holds through consumption, reclaim, purge and restart, is not prolonged by a repeat, and ends with its window.
+func TestDedupOutlivesItsMessage(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
 	send := func(at queue.Stamp, body string) queue.MessageResult {
@@ -53,8 +53,8 @@ func TestB13DedupOutlivesItsMessage(t *testing.T) {
 	m.RequireSame()
 }
 
-// B17: a message that ages out while it is delayed, or failed, leaves no ghost, and the counters close.
-func TestB17ExpiryLeavesNoGhost(t *testing.T) {
+// A message that ages out while it is delayed, or failed, leaves no ghost, and the counters close.
+func TestExpiryLeavesNoGhost(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
 	e := publish(t0, "delayed", "failed", "leased", "stays")
@@ -78,8 +78,8 @@ func TestB17ExpiryLeavesNoGhost(t *testing.T) {
 	m.RequireSame()
 }
 
-// B19: what was acked, in whatever state it was before, does not come back after a restart, nor in a replay.
-func TestB19FinishedStaysFinished(t *testing.T) {
+// What was acked, in whatever state it was before, does not come back after a restart, nor in a replay.
+func TestFinishedStaysFinished(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
 	e := publish(t0, "plain", "failed", "delayed", "redriven")
@@ -106,8 +106,8 @@ func TestB19FinishedStaysFinished(t *testing.T) {
 	m.RequireSame()
 }
 
-// B24: the same seq again is the first address and nothing new, also after its message is gone and after a restart.
-func TestB24SameSeqSameAddress(t *testing.T) {
+// The same seq again is the first address and nothing new, also after its message is gone and after a restart.
+func TestSameSeqSameAddress(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
 	first := m.Do(said(t0, 7, 1, 1, 2, 3)).Publishes[0].Messages
@@ -122,9 +122,9 @@ func TestB24SameSeqSameAddress(t *testing.T) {
 	m.RequireSame()
 }
 
-// B26: a producer whose messages are all gone goes on after any pause: within its day its old seqs are known, and after that it
+// A producer whose messages are all gone goes on after any pause: within its day its old seqs are known, and after that it
 // is forgotten and begins anywhere. A new epoch fences the old process.
-func TestB26QuietProducer(t *testing.T) {
+func TestQuietProducer(t *testing.T) {
 	const day = 24 * 3600 * 1000
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
@@ -150,8 +150,8 @@ func TestB26QuietProducer(t *testing.T) {
 	m.RequireSame()
 }
 
-// B38: acks above one message that nobody finishes are all remembered, over restarts, and cost ranges, not messages.
-func TestB38HolesAboveAnOldMessage(t *testing.T) {
+// Acks above one message that nobody finishes are all remembered, over restarts, and cost ranges, not messages.
+func TestHolesAboveAnOldMessage(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
 	const n = 4096
@@ -174,9 +174,9 @@ func TestB38HolesAboveAnOldMessage(t *testing.T) {
 	m.RequireSame()
 }
 
-// B39: a full queue refuses what comes in, and everything that gives out goes on: a failure, an ack, a dead letter. What is
+// A full queue refuses what comes in, and everything that gives out goes on: a failure, an ack, a dead letter. What is
 // finished makes room at once.
-func TestB39FullQueueDrains(t *testing.T) {
+func TestFullQueueDrains(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
 	o := queue.QueueOptions{Version: m.Meta().Options.Version, MaxMessages: 4}

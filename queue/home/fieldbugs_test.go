@@ -11,11 +11,10 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Bugs that other queues have had, named by their number in the project's list, at a home. Others are beside the rules that they
-// are about.
+// These tests check a home for bugs that other queues have had. More such tests stand beside the rules that they cover.
 
-// B18: after a purge leased messages do not come back, old receipts delete nothing newer, and what is sent later is redelivered.
-func TestB18PurgeOfLeasedMessages(t *testing.T) {
+// After a purge leased messages do not come back, old receipts delete nothing newer, and what is sent later is redelivered.
+func TestPurgeOfLeasedMessages(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		serving(t, r, queue.GroupConfig{LeaseMs: 2000, DelaysMs: []uint64{1}}, 3)
 		old := get(t, k, ReceiveRequest{Max: 3})
@@ -34,8 +33,8 @@ func TestB18PurgeOfLeasedMessages(t *testing.T) {
 	})
 }
 
-// B20: delayed messages are delivered once, never early, whoever is home when they fall due, and plain ones do not wait for them.
-func TestB20DelayedOverHomes(t *testing.T) {
+// Delayed messages are delivered once, never early, whoever is home when they fall due, and plain ones do not wait for them.
+func TestDelayedOverHomes(t *testing.T) {
 	two(t, func(t *testing.T, r *fakeRaft, ka, kb *Keeper) {
 		id := serving(t, r, queue.GroupConfig{}, 0)
 		due := map[int]queue.Stamp{}
@@ -72,8 +71,8 @@ func TestB20DelayedOverHomes(t *testing.T) {
 	})
 }
 
-// B22: a clock that steps ends no lease and frees no delayed message before its time on this home.
-func TestB22ClockSteps(t *testing.T) {
+// A clock that steps ends no lease and frees no delayed message before its time on this home.
+func TestClockSteps(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		a := r.replicas[0]
 		serving(t, r, queue.GroupConfig{LeaseMs: 60_000}, 1)
@@ -86,8 +85,8 @@ func TestB22ClockSteps(t *testing.T) {
 	})
 }
 
-// B42: of many pollers exactly one is answered by one message, and those that wait cost it nothing.
-func TestB42OneMessageForManyPollers(t *testing.T) {
+// Of many pollers exactly one is answered by one message, and those that wait cost it nothing.
+func TestOneMessageForManyPollers(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		serving(t, r, queue.GroupConfig{}, 0)
 		answers := make(chan []Delivery, 1000)
@@ -110,8 +109,8 @@ func TestB42OneMessageForManyPollers(t *testing.T) {
 	})
 }
 
-// B40: groups that nobody uses cost no command, however many there are.
-func TestB40IdleGroupsCostNothing(t *testing.T) {
+// Groups that nobody uses cost no command, however many there are.
+func TestIdleGroupsCostNothing(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		a := r.replicas[0]
 		for i := range 1000 {

@@ -173,8 +173,8 @@ func TestSlowQuorumDelivers(t *testing.T) {
 	})
 }
 
-// B03: a poller that goes away gets nothing: the next message goes to the next poller, with attempt 1.
-func TestB03CanceledLongPoll(t *testing.T) {
+// A poller that goes away gets nothing: the next message goes to the next poller, with attempt 1.
+func TestCanceledLongPoll(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], queue.GroupConfig{})
 		for range 100 {
@@ -196,8 +196,8 @@ func TestB03CanceledLongPoll(t *testing.T) {
 	})
 }
 
-// B03: what wakes a poller, within a moment and not at the end of its wait.
-func TestB03LongPollWakes(t *testing.T) {
+// What wakes a poller, within a moment and not at the end of its wait.
+func TestLongPollWakes(t *testing.T) {
 	wakes := map[string]struct {
 		arrange func(r *fakeRaft, k *Keeper) // before the poll
 		event   func(r *fakeRaft, k *Keeper) // after 2 s of it
@@ -268,8 +268,8 @@ func TestB03LongPollWakes(t *testing.T) {
 	}
 }
 
-// B14: counts are exact and durable; 1-2-4-8 s, dead at the fifth failure, with its reason.
-func TestB14AttemptsSchedule(t *testing.T) {
+// Counts are exact and durable; 1-2-4-8 s, dead at the fifth failure, with its reason.
+func TestAttemptsSchedule(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		a := r.replicas[0]
 		id := r.create("g", a, queue.GroupConfig{LeaseMs: 1000})
@@ -336,8 +336,8 @@ func TestRedriveIsBounded(t *testing.T) {
 	})
 }
 
-// B01: a stale receipt must not touch somebody else's lease.
-func TestB01StaleReceipt(t *testing.T) {
+// A stale receipt must not touch somebody else's lease.
+func TestStaleReceipt(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], queue.GroupConfig{})
 		r.send(1)
@@ -358,8 +358,8 @@ func TestB01StaleReceipt(t *testing.T) {
 	})
 }
 
-// B01: the newest receipt of a lease that ran out still finishes the message, also while the run-out is recorded.
-func TestB01LateAckIsHonoured(t *testing.T) {
+// The newest receipt of a lease that ran out still finishes the message, also while the run-out is recorded.
+func TestLateAckIsHonoured(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		a := r.replicas[0]
 		r.create("g", a, queue.GroupConfig{})
@@ -376,8 +376,8 @@ func TestB01LateAckIsHonoured(t *testing.T) {
 	})
 }
 
-// B01: delete and expiry at the same moment: gone for good, or again with a higher count, never both.
-func TestB01AckAtTheDeadline(t *testing.T) {
+// Delete and expiry at the same moment: gone for good, or again with a higher count, never both.
+func TestAckAtTheDeadline(t *testing.T) {
 	for off := -3 * time.Millisecond; off <= 3*time.Millisecond; off += time.Millisecond {
 		bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 			r.create("g", r.replicas[0], queue.GroupConfig{})
@@ -391,8 +391,8 @@ func TestB01AckAtTheDeadline(t *testing.T) {
 	}
 }
 
-// B01: one copy in one response, also with a lease of 0, which runs out at once and counts.
-func TestB01LeaseOfZero(t *testing.T) {
+// One copy in one response, also with a lease of 0, which runs out at once and counts.
+func TestLeaseOfZero(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], queue.GroupConfig{})
 		r.send(1)
@@ -403,8 +403,8 @@ func TestB01LeaseOfZero(t *testing.T) {
 	})
 }
 
-// B11: one message of a key at a time, in address order, whatever fails; other keys are not held up.
-func TestB11KeyOrder(t *testing.T) {
+// One message of a key at a time, in address order, whatever fails; other keys are not held up.
+func TestKeyOrder(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{Ordering: queue.OrderKey}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], queue.GroupConfig{MaxAttempts: 2})
 		key := func(s string) func(*queue.Message) { return func(m *queue.Message) { m.Key = []byte(s) } }

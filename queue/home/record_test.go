@@ -711,9 +711,9 @@ func TestRefusedClockHandsOutNothing(t *testing.T) {
 	})
 }
 
-// B23: homes that change do not lengthen leases: a recorded one ends once, a margin after its deadline, however many homes
+// Homes that change do not lengthen leases: a recorded one ends once, a margin after its deadline, however many homes
 // it has seen.
-func TestB23HomeChangesDoNotExtendLeases(t *testing.T) {
+func TestHomeChangesDoNotExtendLeases(t *testing.T) {
 	two(t, func(t *testing.T, r *fakeRaft, ka, kb *Keeper) {
 		id := serving(t, r, queue.GroupConfig{LeaseMs: 10_000, DelaysMs: []uint64{1}}, 1)
 		get(t, ka, ReceiveRequest{})
