@@ -189,6 +189,9 @@ func TestErrorsPage(t *testing.T) {
 	require.Equal(t, page, string(got), "run `make docs`")
 }
 
+// otherNames has the further names under which a reader may look for a code.
+var otherNames = map[Code]string{NotOwner: "NotGroupHome"}
+
 func errorsPage() string {
 	var b strings.Builder
 	b.WriteString(`# Errors
@@ -230,6 +233,9 @@ code except INTERNAL is returned as DEADLINE_EXCEEDED and 504. See
 		for _, i := range All() {
 			if i.Code >= s.first && i.Code <= s.last {
 				class, text := i.Class.Label(), strings.ReplaceAll(i.Text, "|", `\|`)
+				if other, ok := otherNames[i.Code]; ok {
+					text += " (also known as " + other + ")"
+				}
 				fmt.Fprintf(&b, "| 0x%04x | %s | %s | %s | %s |\n", uint16(i.Code), i.Name, class, statusCells(i), text)
 			}
 		}

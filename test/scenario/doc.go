@@ -1,5 +1,6 @@
-// Package scenario runs scripts against a whole fleet, two full hosts and a witness on real loopback TCP in one process:
-// what a user sees of publish, delivery, failure and order, without kills (test/fault has those).
+// Package scenario runs scripts against two full hosts and a witness in one process, on the fake clock and in-memory
+// network of package fleettest. The scripts show what a user sees of publish, delivery, failure and order. Package
+// test/fault has the kills.
 //
 // A script is a file of testdata/script. Each has a queue of its own, and directives of one shared fleet:
 //
