@@ -70,6 +70,7 @@ func TestCheckSnapshotNamesTheCountersThatDiffer(t *testing.T) {
 }
 
 func TestCheckSnapshotFindsWrongKeys(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	m, pairs := variedState(t)
 	h := m.Shard()
@@ -94,6 +95,7 @@ func TestCheckSnapshotFindsWrongKeys(t *testing.T) {
 
 // Any value gives a violation or none, and never a panic or a walk over 2^64 addresses.
 func TestCheckSnapshotOfWrongValues(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	m, pairs := variedState(t)
 	huge := append(bytes.Repeat([]byte{0xff}, 9), 1)

@@ -48,6 +48,7 @@ func (q *workQueue) sparedPercent() (n int) {
 
 // The filter is built, replaced, dropped and short of memory while ids come, come again and run out.
 func TestDedupFilterMissesNoDuplicate(t *testing.T) {
+	skipIfShort(t)
 	const window = 1000
 	queue.LowerDedupFilterAfter(t, 8)
 	random := rand.New(rand.NewPCG(testseed.Or(t, 1), 0))
@@ -82,6 +83,7 @@ func TestDedupFilterMissesNoDuplicate(t *testing.T) {
 }
 
 func TestDedupFilterFollowsTheStoredIDs(t *testing.T) {
+	skipIfShort(t)
 	const ids = 20_000
 	queue.LowerDedupFilterAfter(t, 100)
 	q := newWorkQueue(t, queue.QueueOptions{DedupMs: 1000})

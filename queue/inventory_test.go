@@ -61,6 +61,7 @@ func TestInventoryReadsNoMessageBetweenExpiredMessages(t *testing.T) {
 }
 
 func TestCensusMissesNoMessageOrCount(t *testing.T) {
+	skipIfShort(t)
 	m, pairs := variedState(t)
 	s := m.Shard().Snapshot()
 	defer s.Close()

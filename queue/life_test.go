@@ -87,9 +87,7 @@ func TestFirstGroupAdoptsWhatItMissed(t *testing.T) {
 // TestScatteredParkedMessages: a late group gets exactly the parked messages of a level 4 state, raised or restored,
 // however far the mapping has come, and the group does not hold the line.
 func TestScatteredParkedMessages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine and many cases: nothing for the race detector")
-	}
+	skipIfShort(t)
 	queue.LowerMaxMapped(t, 500)
 	queue.LowerMaxNear(t, 2)
 	random := rand.New(rand.NewPCG(testseed.Or(t, 1), 0))

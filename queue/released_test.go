@@ -16,9 +16,7 @@ import (
 // stored byte of level 4 must stay as released. The sum is what this test computes at commit a5e6d50. After a change
 // of the randomizer, run the test there with that randomizer.
 func TestLevelFourAppliesAsReleased(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine and many cases: nothing for the race detector")
-	}
+	skipIfShort(t)
 	t.Parallel()
 	require.Equal(t, "77b67a5a7608f2dcfff82d411a36b105b1fde48e291bd985de739eb96bfd14ec", sumOfRandomRuns(t, 0))
 }

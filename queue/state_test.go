@@ -61,6 +61,14 @@ func TestPublishAckReclaim(t *testing.T) {
 	m.RequireSame()
 }
 
+// skipIfShort leaves a slow test of one goroutine out of the run under the race detector, which uses -short.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("one goroutine and many cases: nothing for the race detector")
+	}
+}
+
 // fewerIfShort is a third of the runs under -short: the race detector finds little in a test of one goroutine.
 func fewerIfShort(runs int) int {
 	if testing.Short() {

@@ -30,6 +30,7 @@ func TestTokenBucketsNeedTheirLevelAndEpoch(t *testing.T) {
 }
 
 func TestTokenBucketsKeepTheHighestVersionUntilItsEnd(t *testing.T) {
+	skipIfShort(t)
 	m, now := machineForBuckets(t, queue.LevelKeep), bucketsBegin
 	want := map[uint64]queue.TokenBucket{}
 	steps := rapid.SliceOfN(rapid.Uint64Range(0, 5), 5, 5)

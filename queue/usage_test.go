@@ -29,6 +29,7 @@ func requireOverhead(t *testing.T, m *queuetest.Machine, want int) {
 }
 
 func TestUsageCountsDedupIDs(t *testing.T) {
+	skipIfShort(t)
 	m, now := queuetest.New(t), queue.Stamp(queue.Day)
 	publish := func(from, to int) {
 		var p queue.Publish
