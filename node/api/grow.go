@@ -15,8 +15,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// A queue that grows has partitions that are not open yet (node/DESIGN.md#growth). Nothing is published into them or received from them, but the
-// queue's groups are made in them, so that no message comes before the groups that it is for.
+// A queue that grows has partitions that are not open yet (node/internal/fleet/DESIGN.md#growth). Nothing is published
+// into them or received from them, but the queue's groups are made in them, so that no message comes before the groups
+// that it is for.
 
 // Partitions are a queue's shards by partition; those from Open on are not open yet.
 type Partitions struct {

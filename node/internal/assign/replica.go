@@ -1,6 +1,6 @@
-// Package assign chooses the leader of a partition and the homes of its groups (node/DESIGN.md#leaders-and-homes). It
-// asks no clock and makes no call: the caller describes the full replicas, and carries the decisions out. The scenario
-// files in testdata specify the rules.
+// Package assign chooses the leader of a partition and the homes of its groups (DESIGN.md). It asks no clock and makes
+// no call: the caller describes the full replicas, and carries the decisions out. The scenario files in testdata
+// specify the rules.
 package assign
 
 import (

@@ -16,9 +16,10 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// A growth (catalog.Growth, node/DESIGN.md#growth) is driven by the host that leads the catalog: once the new shards are served it makes the queue's
-// groups in them until a look at all of them finds nothing to do, has the catalog open the partitions, looks at the groups once more, and
-// ends the growth. It remembers nothing but what the catalog has: another host goes on where it was, or does the same beside it.
+// A growth (catalog.Growth, DESIGN.md#growth) is driven by the host that leads the catalog: once the new shards are
+// served it makes the queue's groups in them until a look at all of them finds nothing to do, has the catalog open the
+// partitions, looks at the groups once more, and ends the growth. It remembers nothing but what the catalog has:
+// another host goes on where it was, or does the same beside it.
 
 const (
 	// growEvery is how often growths are looked at that wait for something.

@@ -9,7 +9,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// The holds of backups, as node/DESIGN.md#backups-and-letters describes them.
+// The holds of backups, as DESIGN.md#backups-and-dead-letters describes them.
 
 // A host that cannot read the catalog goes by its own view, if no other host has had a newer one at quietLooks looks in
 // a row, quietPause apart. Looks are counted, because time also passes for a host that is frozen.

@@ -2,7 +2,7 @@
 // redrives: the tasks that give one group its dead letters again (service.go, redrive.go).
 //
 // A task is a record of the catalog. Any full host starts, cancels and lists tasks, and the host that leads the catalog
-// drives them (node/DESIGN.md#move-tasks). The package does not know which queues SQS allows as source or destination.
+// drives them (DESIGN.md). The package does not know which queues SQS allows as source or destination.
 package movetask
 
 import (

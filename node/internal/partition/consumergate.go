@@ -20,7 +20,7 @@ const (
 )
 
 // consumerGate keeps consumers from waiting at a replica that may no longer know the homes
-// (node/DESIGN.md#unconfirmed-homes). The zero value is open. One goroutine calls look and unsettled; guard is safe for
+// (DESIGN.md#unconfirmed-homes). The zero value is open. One goroutine calls look and unsettled; guard is safe for
 // concurrent use.
 type consumerGate struct {
 	period atomic.Pointer[period]

@@ -17,7 +17,8 @@ const (
 	rateReadWait = 500 * time.Millisecond
 )
 
-// Siblings reaches a group's homes in the other partitions of the queue (node/DESIGN.md#rates-and-holds).
+// Siblings reaches a group's homes in the other partitions of the queue
+// (node/internal/fleet/DESIGN.md#rates-and-holds).
 type Siblings interface {
 	home.Siblings
 	// FirstLimit is GroupLimit in partition 0. It wakes nothing.

@@ -1,5 +1,5 @@
 // Package sqs serves the API of Amazon SQS on the API port. docs/reference/sqs.md has the rules that users see, and
-// node/DESIGN.md#sqs the reasons.
+// DESIGN.md the reasons.
 //
 // The front only translates. Messages go through the handlers of tierq.v1, with the consumer group $default. Whatever
 // else SQS keeps about a queue is in the queue's labels.

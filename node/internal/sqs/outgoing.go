@@ -123,7 +123,7 @@ func (o *outgoing) setTimes(q target) error {
 	}
 	seconds, err := within(delaySeconds, given, 0, maxDelaySeconds, q.number(delaySeconds))
 	o.message.DelayMs = uint64(seconds) * 1000
-	// The engine's time to live begins when a message is due, and the retention of SQS when the message is sent.
+	// The queue's time to live begins when a message is due, and the retention of SQS when the message is sent.
 	if o.message.DelayMs > 0 && o.message.DelayMs < q.Options.TTLMs {
 		o.message.TtlMs = q.Options.TTLMs - o.message.DelayMs
 	}
@@ -154,7 +154,7 @@ func (o *outgoing) addHeader(name, value string) {
 	o.message.Headers = append(o.message.Headers, &tierqv1.Header{Name: name, Value: []byte(value)})
 }
 
-// storedBytes is what the message counts for in the limits of the engine.
+// storedBytes is the size that counts against the queue's limits.
 func (o *outgoing) storedBytes() int {
 	size := len(o.message.Body) + len(o.message.Key)
 	for _, h := range o.message.Headers {
