@@ -52,7 +52,8 @@ func TestManualUsesUsualTerms(t *testing.T) {
 	assert.Empty(t, privateWordsIn(makefileProse(tr.texts["Makefile"])), "Makefile")
 	var guides strings.Builder
 	for name := range tr.pages {
-		if !strings.HasPrefix(name, "docs/") && !slices.Contains(otherPages, name) {
+		isDesign := path.Base(name) == "DESIGN.md" && !strings.HasPrefix(name, "host/")
+		if !strings.HasPrefix(name, "docs/") && !slices.Contains(otherPages, name) && !isDesign {
 			continue
 		}
 		assert.Empty(t, privateWordsIn(tr.texts[name]), name)
