@@ -44,8 +44,8 @@ func (o *AuditOptions) EnsureDefaults() {
 	o.ReadBytesPerSecond = cmp.Or(o.ReadBytesPerSecond, 32<<20)
 }
 
-// Auditor is a full host's part in anti-entropy (DESIGN.md). It digests the host's checkpoints, runs the rounds of the
-// shards that the host leads, and scrubs. Safe for concurrent use.
+// Auditor runs anti-entropy on one full host (DESIGN.md). It digests the host's checkpoints, compares the replicas of
+// the shards that the host leads, and scrubs the host's replicas. Safe for concurrent use.
 type Auditor struct {
 	opts    AuditOptions
 	host    Host

@@ -1,5 +1,5 @@
-// Package escape escapes the characters of users' text that a reader cannot see, or that change how the text around
-// them is shown. An escape keeps the value, so a program reads the same text back.
+// Package escape escapes invisible and bidirectional characters in JSON and YAML. Such characters in a user's text
+// could hide or reorder the surrounding output. Escaping does not change a value, so a parser reads the original text.
 package escape
 
 import (

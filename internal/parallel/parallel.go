@@ -1,4 +1,5 @@
-// Package parallel runs the many small steps of a backup, a restore or an apply several at a time.
+// Package parallel runs many small steps in parallel, on a bounded number of goroutines. Backups, restores and
+// `tierq apply` use it.
 package parallel
 
 import (

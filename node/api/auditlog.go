@@ -15,7 +15,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Trail records admin acts. It takes the caller from the Rights of ctx, and the tenant from its Subject.
+// Trail is the audit log, which records admin operations. It takes the caller from the Rights of ctx, and the tenant
+// from the Subject of ctx.
 type Trail interface {
 	// Begin records an intent. After an error the act must not be done. Otherwise the caller must call end once.
 	Begin(ctx context.Context, call, queue string, request map[string]any) (end func(Outcome), _ error)

@@ -41,8 +41,9 @@ type Tenants interface {
 	Exists(name string, id uint64) bool
 }
 
-// Door decides whose call a request is, before anything of the request is read. The door also ends a lasting call
-// with AUTH_FAILED once the call's token is revoked or its tenant is deleted, and with TOKEN_EXPIRED at the expiry.
+// Door is the API's authenticator. It identifies the caller and the tenant before the request's body is read. It also
+// ends a long-running call with AUTH_FAILED once the call's token is revoked or its tenant is deleted, and with
+// TOKEN_EXPIRED once the token expires.
 type Door struct {
 	// Bearers and Tokens are nil if no tokens are wanted. Every caller is then an operator, and may name a tenant.
 	Bearers   Bearers

@@ -13,9 +13,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Keeper serves all groups of one shard whose home is this process's replica. All methods are safe for concurrent
-// use. It owns its goroutines: one that follows what is applied, at most one ReadIndex, one per command in flight,
-// and timers; Close stops them and waits.
+// Keeper is the lease manager of one shard. It serves all groups whose home is this process's replica. All methods are
+// safe for concurrent use. It owns its goroutines: one that follows what is applied, at most one ReadIndex, one per
+// command in flight, and timers; Close stops them and waits.
 //
 // Locks: a group's mu, then the keeper's mu. Nothing is called, and nothing is read from the state, under the
 // keeper's mu, so the apply goroutine never waits for more than a few instructions.

@@ -44,8 +44,8 @@ func (m *marks) noteLast(a queue.Address) {
 	}
 }
 
-// Ledger is what one group's home knows under one epoch: which messages are ready, delayed, leased, or retrying, and
-// which of its commands apply has not answered. It lives in memory only and is built from applied state that
+// Ledger is the lease table of one group's home, for one epoch. It knows which messages are ready, delayed, leased or
+// retrying, and which of its commands are not applied yet. It lives in memory only and is built from applied state that
 // includes its own Home; from then on only this home's commands, purges and cancels change the group, so results
 // keep it true. It asks no clock: now is boot time, stamp what a proposer would give now. Not safe for concurrent
 // use.

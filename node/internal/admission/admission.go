@@ -1,12 +1,13 @@
-// Package admission reads the requests of a Connect server within a budget of memory.
+// Package admission is admission control for a Connect server: it keeps requests and responses within a memory budget.
 //
-// Connect reads, inflates and decodes a message before any hook sees it. So a Gate hands Connect an empty message and
-// keeps the body, and the handler gets the real message from Call.Receive. Connect still negotiates the protocol and
-// encodes the answers. A message passes these steps, and each step is charged before it allocates:
+// Connect reads, decompresses and decodes a message before any interceptor can refuse it. A Gate therefore keeps the
+// request's body, and gives Connect an empty message. The handler gets the real message from Call.Receive. Connect
+// still negotiates the protocol and encodes the responses. A request goes through these steps, and each step is charged
+// to the budget before it allocates memory:
 //
-//	length known → read → inflated → counted → decoded → served (Hold.Served) → answered (Hold.Release)
+//	length known → read → decompressed → counted → decoded → served (Hold.Served) → answered (Hold.Release)
 //
-// The package knows neither tokens nor the meaning of any message.
+// The package knows nothing about tokens, or about the meaning of a message.
 package admission
 
 import (

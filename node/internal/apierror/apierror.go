@@ -1,5 +1,5 @@
-// Package apierror translates between errors and the refusals of tierq.v1. This host's refusals are *code.Error. Another
-// host's refusals stay *connect.Error, so that they are passed on unchanged and are counted only once.
+// Package apierror converts between Go errors and the API errors of tierq.v1. An error from this host is a *code.Error.
+// An error from another host stays a *connect.Error, so that it reaches the client unchanged and is counted only once.
 package apierror
 
 import (

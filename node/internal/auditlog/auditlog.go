@@ -1,5 +1,5 @@
-// Package auditlog records the admin acts that reach one host: as events in the log, and as messages of an ordinary queue.
-// docs/operate/security.md has the rules that operators see.
+// Package auditlog writes the audit log. It records each admin operation that one host receives, both as a line in the
+// host's log and as messages in an ordinary queue. docs/operate/security.md has the rules that operators see.
 package auditlog
 
 import (

@@ -1,9 +1,9 @@
-// Package coalesce gives the small commands of a host common moments, while the host is short of CPU and many producers
-// publish. A command costs three hosts about as much as dozens of messages do, and commands that leave together share
-// their packets and fsyncs.
+// Package coalesce coalesces a host's small Raft proposals while the host is short of CPU and many producers publish.
+// It provides a shared timer, the Beat, and small proposals wait for its next tick. A proposal costs three hosts about
+// as much as dozens of messages do, and proposals that are sent together share packets and fsyncs.
 //
-// Beats fall on multiples of their period in wall time. Each period divides the next longer one, so hosts with
-// different periods still meet. A wrong clock only loses that sharing.
+// Ticks fall on multiples of their period in wall time. Each period divides the next longer period, so the ticks of
+// hosts with different periods still coincide. A wrong clock makes the sharing less effective, but does no other harm.
 package coalesce
 
 import (

@@ -1,9 +1,9 @@
-// Package protosize measures an encoded protobuf message, binary or JSON, without building it. Two bytes on the wire can
-// become hundreds in memory, so a server counts first and decodes afterwards.
+// Package protosize estimates the decoded size of a protobuf message, binary or JSON, without decoding it. Two bytes on
+// the wire can take hundreds of bytes in memory, so a server measures a request before it decodes the request.
 //
-// In JSON the package also finds the names that the decoder would ignore, and the cause of bad base64.
+// For JSON, the package also reports the field names that the decoder would ignore, and explains invalid base64.
 //
-// The package does not validate: the decoder may still refuse a message that passes here.
+// The package does not validate messages. The decoder may still refuse a message that this package accepts.
 package protosize
 
 import (

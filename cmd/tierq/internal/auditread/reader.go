@@ -1,6 +1,7 @@
-// Package auditread reads the trail of admin acts from its newest end, and consumes nothing.
+// Package auditread reads the audit log, newest records first, without consuming them.
 //
-// A host searches only towards newer messages. The reader therefore takes windows of addresses, each before the last.
+// A host can search only from older to newer messages. The reader therefore searches one range of addresses at a time,
+// starting with the newest range.
 package auditread
 
 import (
