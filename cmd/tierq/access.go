@@ -22,16 +22,14 @@ import (
 
 // authFlags are who calls. A token on the command line would be seen by everybody on the machine, so there is no flag for one.
 type authFlags struct {
-	file, tenant string
-	text         *string // the token, once it was read
+	file string
+	text *string // the token, once it was read
 }
 
 func (f *authFlags) register(fs *pflag.FlagSet, env connection.Settings) {
 	fs.StringVar(&f.file, "token-file", env.TokenFile,
 		"file that contains the access token, if the fleet requires one (env TIERQ_TOKEN_FILE, or TIERQ_TOKEN for "+
 			"the token itself)")
-	fs.StringVar(&f.tenant, "tenant", env.Tenant,
-		"tenant to work in, for an operator's token (env TIERQ_TENANT)")
 }
 
 // readCredentials reads the first token once: a command may make several clients, and the file may be a pipe.
@@ -39,8 +37,8 @@ func (a *app) readCredentials() error {
 	if a.auth.text != nil {
 		return nil
 	}
-	if a.auth.tenant != "" {
-		if err := checkName("tenant", a.auth.tenant); err != nil {
+	if a.tenant != "" {
+		if err := checkName("tenant", a.tenant); err != nil {
 			return err
 		}
 	}
@@ -56,11 +54,11 @@ func (a *app) readCredentials() error {
 	return nil
 }
 
-// source is added to the refusal of a token.
-func (f *authFlags) source() string {
+// tokenSource is added to the refusal of a token.
+func (a *app) tokenSource() string {
 	switch {
-	case f.file != "":
-		return " (the token is from " + f.file + ")"
+	case a.auth.file != "":
+		return " (the token is from " + a.auth.file + ")"
 	case os.Getenv("TIERQ_TOKEN") != "":
 		return " (the token is from TIERQ_TOKEN)"
 	}
@@ -172,7 +170,7 @@ func tokenDescribe(a *app) *cobra.Command {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				ts, err := a.listTokens(ctx, c)
 				if ts = slices.DeleteFunc(ts, func(t *tierqv1.Token) bool { return t.Id != id }); len(ts) == 0 {
-					return cmp.Or(err, error(&checkError{fmt.Sprintf("there is no token %d: check the id", id)}))
+					return cmp.Or(err, checkFailedf("there is no token %d: check the id", id))
 				}
 				return a.printOptions(tokenTable(ts))
 			})
@@ -212,4 +210,9 @@ func tokenGenerate(a *app) *cobra.Command {
 	}
 	c.Flags().StringVar(&file, "file", "", tokenFileHelp)
 	return c
+}
+
+// accessCommands returns the top-level commands tenant, token and trail.
+func accessCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{tenantCommand(a), tokenCommand(a), trailCommand(a)}
 }

@@ -72,7 +72,7 @@ func (a *app) orderAddresses(o client.Options) []string {
 			switch e := code.Of(err); {
 			case err == nil && (isCutOff(st) || isStalled(st)):
 				return cutOff
-			case err == nil || e != nil && exitOf(e) != exitUnreachable: // A refusal of the token is an answer.
+			case err == nil || e != nil && !isUnreachable(e): // A refusal of the token is an answer.
 				return fit
 			}
 			return unanswered

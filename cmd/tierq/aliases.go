@@ -31,14 +31,26 @@ var aliasesByVerb = map[string][]string{
 func addAliases(c *cobra.Command) {
 	path := commandWords(c)
 	c.Aliases = slices.Concat(strings.Fields(usualNames[path]), aliasesByPath[path], aliasesByVerb[c.Name()])
+	setUsualName(c, usualNames[path])
 	if c.HasSubCommands() {
 		c.ValidArgsFunction = completeAliases
 	}
 }
 
+// usualNameKey is the annotation of a command under which SetUsualName stores its alias.
+const usualNameKey = "usual-name"
+
+// setUsualName records the alias of c that users of other brokers try first, such as "backup" for `snapshot`. Lists of
+// commands and suggestions for mistyped commands then show that alias. An empty name records nothing.
+func setUsualName(c *cobra.Command, name string) {
+	if name != "" {
+		c.Annotations = map[string]string{usualNameKey: name}
+	}
+}
+
 // listedName is how a list of commands shows c.
 func listedName(c *cobra.Command) string {
-	if usual := usualNames[commandWords(c)]; usual != "" {
+	if usual := c.Annotations[usualNameKey]; usual != "" {
 		return c.Name() + " (" + usual + ")"
 	}
 	return c.Name()

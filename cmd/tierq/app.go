@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/internal/connection"
@@ -43,11 +44,15 @@ type app struct {
 	outIsTerminal bool
 	// hostOutput is nil unless the command runs hosts.
 	hostOutput *hostOutput
+	// ownsProcess is false in tests, which run commands beside hosts in one process.
+	ownsProcess bool
+	version     string
 
 	addr    string
 	ordered []string // the addresses of addr, beginning with one that answers
 	json    bool
 	timeout time.Duration
+	tenant  string
 	tls     tlsFlags
 	auth    authFlags
 	// began is set when the command line was found right: later errors are not about it.
@@ -56,20 +61,34 @@ type app struct {
 
 const defaultAddr = connection.DefaultAddr
 
+// registerFlags defines the global flags in fs. Their defaults come from the environment.
+func (a *app) registerFlags(fs *pflag.FlagSet) {
+	env := connection.FromEnv()
+	fs.StringVar(&a.addr, "addr", env.Addr, "API addresses of the fleet's hosts, separated by commas (env TIERQ_ADDR)")
+	fs.BoolVar(&a.json, "json", false, "print JSON for scripts")
+	fs.DurationVar(&a.timeout, "timeout", 0,
+		"how long to keep trying (default 10s; 60s for send, shard digest and doctor; no limit for shard check)")
+	a.tls.register(fs, env)
+	a.auth.register(fs, env)
+	fs.StringVar(&a.tenant, "tenant", env.Tenant, "tenant to work in, for an operator's token (env TIERQ_TENANT)")
+}
+
+// rootCommand builds the tree of all commands for one run. Each command of the first level needs a place in headings.
 func (a *app) rootCommand() *cobra.Command {
+	a.version = versionText()
 	root := &cobra.Command{
 		Use:           "tierq",
 		Short:         "TierQ: a replicated message queue",
 		Long:          rootHelp,
-		Version:       versionText(),
+		Version:       a.version,
 		Args:          noUnknownCommand,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			a.began = true
 			if c.Parent() == c.Root() && slices.Contains(hostCommands, c.Name()) {
-				a.hostOutput = a.bufferOutput()
-				c.SetContext(untilHangup(c.Context()))
+				a.bufferOutput()
+				c.SetContext(a.untilHangup(c.Context()))
 			}
 			return a.checkFlags(c, a.line)
 		},
@@ -77,14 +96,19 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	root.SetOut(a.out)
 	root.SetFlagErrorFunc(explainFlagError)
-	env := connection.FromEnv()
-	fs := root.PersistentFlags()
-	fs.StringVar(&a.addr, "addr", env.Addr, "API addresses of the fleet's hosts, separated by commas (env TIERQ_ADDR)")
-	fs.BoolVar(&a.json, "json", false, "print JSON for scripts")
-	fs.DurationVar(&a.timeout, "timeout", 0,
-		"how long to keep trying (default 10s; 60s for send, shard digest and doctor; no limit for shard check)")
-	a.tls.register(fs, env)
-	a.auth.register(fs, env)
+	a.registerFlags(root.PersistentFlags())
+	root.AddCommand(slices.Concat(
+		serverCommands(a),
+		queueCommands(a),
+		groupCommands(a),
+		messageCommands(a),
+		accessCommands(a),
+		fleetCommands(a, hostJoin(a)),
+		shardCommands(a),
+		backupCommands(a),
+		doctorCommands(a),
+		benchCommands(a),
+	)...)
 	for _, command := range commands {
 		root.AddCommand(command(a))
 	}
@@ -94,16 +118,8 @@ func (a *app) rootCommand() *cobra.Command {
 	return root
 }
 
-// commands are the subcommands. Each needs a place in headings.
-var commands = []func(*app) *cobra.Command{
-	devCommand, initCommand, serveCommand, witnessCommand, configCommand,
-	queueCommand, groupCommand, sendCommand, receiveCommand, settleCommand, deadCommand, delayedCommand, browseCommand, lookupCommand,
-	messageCommand, workCommand,
-	scheduleCommand, applyCommand, exportCommand,
-	statusCommand, tenantCommand, tokenCommand, fleetHostCommand, rebalanceCommand, replicateCommand,
-	leaderCommand, shardCommand, snapshotCommand, doctorCommand, eventsCommand, benchCommand, walCommand, errorsCommand,
-	trailCommand, versionCommand,
-}
+// commands are the subcommands that describe the program itself, and so belong to no group.
+var commands = []func(*app) *cobra.Command{errorsCommand, versionCommand}
 
 func versionText() string {
 	if version != "" {
@@ -140,6 +156,22 @@ type checkError struct{ text string }
 
 func (e *checkError) Error() string { return e.text }
 
+func checkFailed(text string) error { return &checkError{text} }
+
+func checkFailedf(format string, args ...any) error { return checkFailed(fmt.Sprintf(format, args...)) }
+
+// errorContext returns what this package has attached to a refusal, ready to append to the refusal's line: the tenant
+// in which the command failed, and the hosts that are unhealthy. It returns "" if nothing is attached.
+func errorContext(err error) (suffix string) {
+	if in, ok := errors.AsType[*tenantError](err); ok {
+		suffix += " (in tenant " + in.tenant + ")"
+	}
+	if troubled, ok := errors.AsType[*troubledError](err); ok {
+		suffix += " (" + troubled.hosts + ")"
+	}
+	return suffix
+}
+
 // exit prints the error of a command, if any, and returns the exit code.
 func (a *app) exit(c *cobra.Command, err error) int {
 	if err == nil {
@@ -160,19 +192,13 @@ func (a *app) explain(c *cobra.Command, err error) (line string, exit int) {
 	var check *checkError
 	switch {
 	case errors.As(err, &refused):
-		line = a.reword(c, refused.Code, errorLine(refused))
-		if in, ok := errors.AsType[*tenantError](err); ok {
-			line += " (in tenant " + in.tenant + ")"
-		}
-		if troubled, ok := errors.AsType[*troubledError](err); ok {
-			line += " (" + troubled.hosts + ")"
-		}
-		if _, ok := errors.AsType[outageError](err); ok {
+		line = a.reword(c, refused.Code, errorLine(refused)) + errorContext(err)
+		if isOutage(err) {
 			return line, exitUnreachable
 		}
 		return line, exitOf(refused)
 	case errors.As(err, &check):
-		return check.text, exitRefused
+		return check.Error(), exitRefused
 	case errors.As(err, &usage) || !a.began:
 		return err.Error() + ": see `" + c.CommandPath() + " --help`", exitUsage
 	}
@@ -181,7 +207,7 @@ func (a *app) explain(c *cobra.Command, err error) (line string, exit int) {
 
 // complain prints one line on stderr. The commands that the line advises get the tenant that this command has named.
 func (a *app) complain(text string) {
-	text = connection.ForFlags(advice.Within(a.auth.tenant, text))
+	text = connection.ForFlags(advice.Within(a.tenant, text))
 	fmt.Fprintln(a.err, "tierq: "+strings.Join(strings.Fields(text), " "))
 }
 
@@ -206,15 +232,24 @@ func errorLine(e *code.Error) string {
 }
 
 func exitOf(e *code.Error) int {
-	switch e.Code {
-	case code.Unavailable, code.DeadlineExceeded, code.QuorumLost, code.Cancelled:
+	switch {
+	case isUnreachable(e):
 		return exitUnreachable
-	case code.InvalidName, code.InvalidArgument:
+	case e.Code == code.InvalidName || e.Code == code.InvalidArgument:
 		return exitUsage
-	case code.Malformed:
-		return exitUnreachable // no TierQ host at that address
 	}
 	return exitRefused
+}
+
+// isUnreachable reports whether e means that the call got no answer from the fleet, as opposed to a refusal.
+func isUnreachable(e *code.Error) bool {
+	switch e.Code {
+	case code.Unavailable, code.DeadlineExceeded, code.QuorumLost, code.Cancelled:
+		return true
+	case code.Malformed:
+		return true // no TierQ host at that address
+	}
+	return false
 }
 
 // options are what every client of this program starts from.

@@ -32,7 +32,7 @@ func applyCommand(a *app) *cobra.Command {
 			"command checks the whole file before the first change, and never deletes anything. `tierq export`\n" +
 			"writes such a file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			collectEarly()
+			a.collectEarly()
 			file, err := a.readDefinitions(cmd.Context(), path)
 			if err != nil {
 				return err
@@ -41,7 +41,7 @@ func applyCommand(a *app) *cobra.Command {
 				return a.apply(ctx, fleet, file, dryRun)
 			})
 			if summary, refused := a.listProblems(path, err); refused {
-				return &checkError{summary}
+				return checkFailed(summary)
 			}
 			return err
 		},
@@ -55,8 +55,8 @@ func applyCommand(a *app) *cobra.Command {
 // near this size, but Go would let as much garbage pile up.
 const applyHeapBytes = 180 << 20
 
-func collectEarly() {
-	if ownsProcess && os.Getenv("GOMEMLIMIT") == "" {
+func (a *app) collectEarly() {
+	if a.ownsProcess && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(applyHeapBytes)
 	}
 }
@@ -68,7 +68,7 @@ func (a *app) readDefinitions(ctx context.Context, path string) (*definitions.Fi
 	case "":
 		return nil, usagef("give -f FILE, or -f - for standard input")
 	case "-":
-		raw, err = definitions.Format.Read(&stoppable{ctx: ctx, r: a.in})
+		raw, err = definitions.Format.Read(newStoppable(ctx, a.in))
 	default:
 		raw, err = definitions.Format.ReadFile(path)
 	}
@@ -129,7 +129,7 @@ func (a *app) withDefinitions(ctx context.Context, f func(context.Context, defin
 		_, err := a.awaitGrowth(ctx, c, q, partitions)
 		return err
 	}
-	return f(ctx, definitions.Fleet{Client: open, Tenant: a.auth.tenant, AwaitGrowth: await, Note: a.complain})
+	return f(ctx, definitions.Fleet{Client: open, Tenant: a.tenant, AwaitGrowth: await, Note: a.complain})
 }
 
 // applied is what `apply` prints. After a failure it has the changes that were made.
@@ -168,7 +168,7 @@ func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definiti
 	result := applied{DryRun: dryRun, Unchanged: plan.Unchanged}
 	done := func(c definitions.Change) {
 		if result.Changes = append(result.Changes, c); !a.json {
-			fmt.Fprint(filtered{a.out, plainLines}, changeText(c))
+			fmt.Fprint(plainWriter(a.out), changeText(c))
 		}
 	}
 	if dryRun {

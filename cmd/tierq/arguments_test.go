@@ -84,6 +84,7 @@ func checkBothFormsOfGroup(t *testing.T, c *cobra.Command) {
 }
 
 func TestGroupsWhoseNamesAreNumbers(t *testing.T) {
+	const maxReceipts = 1000
 	for line, want := range map[string]string{
 		"group move q 2 --group 2":       "q 2 2",
 		"group move q 2 3 --group 2":     "q 2 3",

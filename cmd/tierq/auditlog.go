@@ -38,7 +38,7 @@ func trailCommand(a *app) *cobra.Command {
 			"SKIPPED counts earlier denied calls that have no record of their own. --json adds each operation's\n" +
 			"request and result.",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			q.Tenant = a.auth.tenant
+			q.Tenant = a.tenant
 			q.SinceUnixMs, err = parsePast("since", since)
 			if err = cmp.Or(err, checkTrailFlags(cmd, q, limit)); err != nil {
 				return err
@@ -88,11 +88,11 @@ func (a *app) findTrail(ctx context.Context) (trail *tierqv1.Trail, err error) {
 			return err
 		}
 		if slices.Contains(res.Caller.GetRoles(), "operator") {
-			return &checkError{fmt.Sprintf("host %d has no audit log: add `trail: {tenant: ops, queue: trail}` to "+
-				"the configuration of each full host, and restart the hosts one by one", res.Host)}
+			return checkFailedf("host %d has no audit log: add `trail: {tenant: ops, queue: trail}` to "+
+				"the configuration of each full host, and restart the hosts one by one", res.Host)
 		}
-		return &checkError{"this token may not read the audit log, or the host has none: use an operator's token, or " +
-			"a token that may consume the audit log's queue"}
+		return checkFailed("this token may not read the audit log, or the host has none: use an operator's token, or " +
+			"a token that may consume the audit log's queue")
 	})
 	return trail, err
 }
@@ -109,9 +109,9 @@ func trailEnd(ctx context.Context, c *client.Client, trail *tierqv1.Trail) (uint
 	if err == nil && !slices.ContainsFunc(tenants, func(t *tierqv1.Tenant) bool { return t.Name == trail.Tenant }) {
 		fix = advice.Command("tierq tenant create %s", trail.Tenant) + " and " + fix
 	}
-	return 0, &checkError{fmt.Sprintf("the audit log's queue %s/%s does not exist, so no operation is stored: create "+
+	return 0, checkFailedf("the audit log's queue %s/%s does not exist, so no operation is stored: create "+
 		"it with %s",
-		trail.Tenant, trail.Queue, fix)}
+		trail.Tenant, trail.Queue, fix)
 }
 
 func (a *app) printTrail(ctx context.Context, q auditread.Query, limit int) error {

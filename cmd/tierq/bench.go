@@ -309,3 +309,8 @@ func measureSync(dir string, d time.Duration) (time.Duration, error) {
 	slices.Sort(took)
 	return quantile(took, 50), nil
 }
+
+// benchCommands returns the top-level command bench.
+func benchCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{benchCommand(a)}
+}

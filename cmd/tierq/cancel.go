@@ -37,12 +37,12 @@ func (a *app) exitCancelled(c *cobra.Command, err error) int {
 	line, exit := a.explain(c, err)
 	ofCall := code.Of(err)
 	dryRun, _ := c.Flags().GetBool("dry-run") // false without such a flag
-	switch stopped, known := errors.AsType[*stoppedError](err); {
+	switch state, known := stoppedState(err); {
 	case ofCall != nil && !errors.Is(err, context.Canceled): // A refusal has come first.
 	case dryRun:
 		line = "a dry run changes nothing"
 	case known:
-		line = stopped.state
+		line = state
 	case ofCall != nil: // The code of an unknown outcome, QUORUM_LOST, would blame the fleet.
 		line = callWords.Replace(codeInText.ReplaceAllString(ofCall.Text, ""))
 	}
@@ -73,6 +73,14 @@ func ifCancelled(err error, format string, args ...any) error {
 		return nil
 	}
 	return &stoppedError{err, fmt.Sprintf(format, args...)}
+}
+
+// stoppedState returns the text that OnCancel has attached to err, and whether there is one.
+func stoppedState(err error) (state string, ok bool) {
+	if stopped, ok := errors.AsType[*stoppedError](err); ok {
+		return stopped.state, true
+	}
+	return "", false
 }
 
 // cutShort is the error of a command that has noticed the cancel by itself.
@@ -107,6 +115,9 @@ type stoppable struct {
 	r   io.Reader
 	own []byte // An abandoned read must not write to the caller's buffer.
 }
+
+// newStoppable returns a reader of r whose reads end when ctx does, even if r blocks.
+func newStoppable(ctx context.Context, r io.Reader) io.Reader { return &stoppable{ctx: ctx, r: r} }
 
 func (s *stoppable) Read(p []byte) (int, error) {
 	if s.ctx.Err() != nil {

@@ -143,18 +143,18 @@ func (a *app) completeNames(what string) cobra.CompletionFunc {
 		quiet.err = io.Discard
 		if len(args) > 0 && placeholder(cmd, 0) == "queue" {
 			tenant, name := splitTenant(cmd, args[0])
-			quiet.auth.tenant, args = cmp.Or(tenant, a.auth.tenant), []string{name}
+			quiet.tenant, args = cmp.Or(tenant, a.tenant), []string{name}
 		}
 		ofQueue, prefix := strings.HasSuffix(what, "queue"), ""
 		if tenant, name := splitTenant(cmd, typed); ofQueue && tenant != "" {
-			quiet.auth.tenant, prefix, typed = tenant, tenant+"/", name
+			quiet.tenant, prefix, typed = tenant, tenant+"/", name
 		}
 		var names []string
 		directive := cobra.ShellCompDirectiveNoFileComp
 		ask := func(ctx context.Context, c *client.Client) error {
 			found, err := nameListers[what](ctx, c, args)
 			names = offer(found, prefix, typed, "")
-			if err == nil && len(names) == 0 && ofQueue && quiet.auth.tenant == "" {
+			if err == nil && len(names) == 0 && ofQueue && quiet.tenant == "" {
 				found, err = listTenantNames(ctx, c, nil) // Only an operator gets them.
 				if names = offer(found, "", typed, "/"); len(names) > 0 {
 					directive |= cobra.ShellCompDirectiveNoSpace

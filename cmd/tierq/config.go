@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/yamlfile"
 )
@@ -34,8 +33,8 @@ func configCheck(a *app) *cobra.Command {
 				return err
 			}
 			if len(findings) > 0 {
-				return &checkError{fmt.Sprintf("%s has %d problem(s); the first: %v",
-					args[0], len(findings), findings[0])}
+				return checkFailedf("%s has %d problem(s); the first: %v",
+					args[0], len(findings), findings[0])
 			}
 			return nil
 		},
@@ -84,7 +83,7 @@ func (a *app) printConfig(settings, problems *table) error {
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(filtered{a.out, escape.JSON}).Encode(
+		return json.NewEncoder(jsonWriter(a.out)).Encode(
 			map[string]any{"ok": len(problems.rows) == 0, "settings": values, "problems": list})
 	}
 	gap := ""

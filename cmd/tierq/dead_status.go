@@ -129,7 +129,7 @@ func outcomeOf(r *tierqv1.Redrive) error {
 	case tierqv1.RedriveState_REDRIVE_STATE_FAILED:
 		return r.GetProblem().Err()
 	case tierqv1.RedriveState_REDRIVE_STATE_CANCELLED:
-		return &checkError{fmt.Sprintf("redrive %d was stopped before it finished", r.GetId())}
+		return checkFailedf("redrive %d was stopped before it finished", r.GetId())
 	}
 	return nil
 }

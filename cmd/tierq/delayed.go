@@ -66,7 +66,7 @@ func (a *app) listDelayed(ctx context.Context, c *client.Client, req *tierqv1.Li
 	addIfUsed(t, "PRIORITY", rows, (*tierqv1.DelayedMessage).GetPriority)
 	if next != nil {
 		last := rows[len(rows)-1] // This list goes on behind a message, not at one.
-		return a.printCut(t, cursor{last.Partition, last.Address, last.VisibleUnixMs})
+		return a.printCut(t, cursor{partition: last.Partition, address: last.Address, dueMs: last.VisibleUnixMs})
 	}
 	return a.print(t)
 }

@@ -22,7 +22,7 @@ func devCommand(a *app) *cobra.Command {
 			"In a container, use --api 0.0.0.0:7188 --insecure. Clients then need only that port, which you may\n" +
 			"map to any number.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Out, cfg.Version = filtered{a.out, plainLines}, versionText()
+			cfg.Out, cfg.Version = plainWriter(a.out), a.version
 			cfg.Program, cfg.ProgramAddr = programName(os.Args[0]), cmd.Flag("addr").DefValue
 			if err := cfg.Validate(); err != nil {
 				return usagef("%v", node.WithFlags(err))

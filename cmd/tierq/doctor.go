@@ -198,7 +198,12 @@ func (a *app) examine(ctx context.Context, names, admin []string, view string) e
 		return err
 	}
 	if n := d.failed(); n > 0 {
-		return &checkError{fmt.Sprintf("%d checks failed: see the rows that say fail", n)}
+		return checkFailedf("%d checks failed: see the rows that say fail", n)
 	}
 	return nil
+}
+
+// doctorCommands returns the top-level command doctor.
+func doctorCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{doctorCommand(a)}
 }

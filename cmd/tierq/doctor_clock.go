@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/tierq/tierq/queue/client"
@@ -25,8 +24,8 @@ func (a *app) acceptClock(ctx context.Context, text string, yes bool) error {
 		if err := a.printOne(t); err != nil || r.Accepted {
 			return err
 		}
-		return &checkError{fmt.Sprintf("nothing was changed. If CLOCK is correct, confirm it with --yes: host %d "+
+		return checkFailedf("nothing was changed. If CLOCK is correct, confirm it with --yes: host %d "+
 			"then uses that clock, and the delays and TTLs of its partitions end earlier or later by the difference. "+
-			"If CLOCK is wrong, correct the system clock: the host then accepts it automatically", id)}
+			"If CLOCK is wrong, correct the system clock: the host then accepts it automatically", id)
 	})
 }

@@ -28,6 +28,7 @@ func TestCommandsLeaveColdQueuesCold(t *testing.T) {
 }
 
 func testCommandsLeaveColdQueuesCold(t *testing.T) {
+	const coldOneByOne = 100 // The help of the doctor gives this number.
 	f := openTokenFleetWith(t, node.ColdConfig{Above: 1, After: time.Second})
 	f.ok("tenant put acme")
 	f.ok("queue create small --max-messages 1 --tenant acme")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -74,13 +75,13 @@ func (a *app) examineQueues(
 			unread = cmp.Or(unread, r.unread)
 		}
 		if r.queue != nil && !gone {
-			d.judge(a.auth.tenant, r)
-			found = append(found, examinedQueue{backup.FullName(a.auth.tenant, name), r.queue.Id})
+			d.judge(a.tenant, r)
+			found = append(found, examinedQueue{backup.FullName(a.tenant, name), r.queue.Id})
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
 	defer cancel()
-	d.Loops(a.auth.tenant, names, func(queue string) []*tierqv1.Group {
+	d.Loops(a.tenant, names, func(queue string) []*tierqv1.Group {
 		if !d.grants.Allow(api.RoleConsume, queue) {
 			return nil
 		}
@@ -136,7 +137,8 @@ func (a *app) readQueue(ctx context.Context, c *client.Client, d *examination, n
 		return r
 	}
 	for _, p := range r.queue.Partitions {
-		r.partitions = append(r.partitions, readStanding(ctx, c, target{a.auth.tenant, name, p.Number}))
+		partition := doctor.Partition{Tenant: a.tenant, Queue: name, Number: p.Number}
+		r.partitions = append(r.partitions, readStanding(ctx, c, partition))
 	}
 	return r
 }

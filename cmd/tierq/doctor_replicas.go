@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -11,7 +12,7 @@ import (
 // partitionReading is what the hosts have told of a partition's replicas. A part that was not read has neither an
 // answer nor an error.
 type partitionReading struct {
-	target
+	partition  doctor.Partition
 	standing   *tierqv1.CheckStatusResponse
 	noStanding error
 	digests    *tierqv1.ShardDigestResponse
@@ -19,28 +20,28 @@ type partitionReading struct {
 }
 
 // readStanding asks what anti-entropy has found in a partition.
-func readStanding(ctx context.Context, c *client.Client, t target) partitionReading {
-	st, err := c.CheckStatus(ctx, t.queue, t.partition)
+func readStanding(ctx context.Context, c *client.Client, p doctor.Partition) partitionReading {
+	st, err := c.CheckStatus(ctx, p.Queue, p.Number)
 	if code.Is(err, code.Malformed) { // Hosts of an older version run no rounds.
 		err = nil
 	}
-	return partitionReading{target: t, standing: st, noStanding: err}
+	return partitionReading{partition: p, standing: st, noStanding: err}
 }
 
 func (p *partitionReading) readDigests(ctx context.Context, c *client.Client) {
-	p.digests, p.noDigests = c.ShardDigest(ctx, p.queue, p.partition)
+	p.digests, p.noDigests = c.ShardDigest(ctx, p.partition.Queue, p.partition.Number)
 }
 
 // judgeReplicas reports the standings, and compares the replicas as they were read.
 func (d *examination) judgeReplicas(p partitionReading) {
 	if p.noStanding != nil {
-		d.check("standing", p.String(), false, resultWarn, "%v", p.noStanding)
+		d.check("standing", p.partition.String(), false, resultWarn, "%v", p.noStanding)
 	} else if p.standing != nil {
-		d.Standing(p.forDoctor(), p.standing)
+		d.Standing(p.partition, p.standing)
 	}
 	if p.noDigests != nil {
-		d.check("digests", p.queue, false, resultWarn, "%v", p.noDigests)
+		d.check("digests", p.partition.Queue, false, resultWarn, "%v", p.noDigests)
 	} else if p.digests != nil {
-		d.Digests(p.forDoctor(), p.digests.Replicas, p.standing.GetLast())
+		d.Digests(p.partition, p.digests.Replicas, p.standing.GetLast())
 	}
 }

@@ -25,7 +25,7 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 	} else if !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
 		d.Stalled(func() { d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err) })
 	}
-	own := cmp.Or(a.auth.tenant, st.Tenant)
+	own := cmp.Or(a.tenant, st.Tenant)
 	listing, done := d.patience(ctx, !d.CatalogLed(st))
 	tenants, err := c.ListTenants(listing)
 	done()
@@ -43,7 +43,7 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 		d.Stalled(func() {
 			d.check("tenants", "", false, resultWarn, "other tenants are left out, as they cannot be listed: %v", err)
 		})
-	case a.auth.tenant == "":
+	case a.tenant == "":
 		d.AllTenants = true
 		var names []string
 		for _, t := range tenants {

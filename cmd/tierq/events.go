@@ -37,7 +37,7 @@ func eventsCommand(a *app) *cobra.Command {
 					return err
 				}
 			}
-			r.OwnTenant, r.Event = a.auth.tenant != "", strings.ToLower(r.Event)
+			r.OwnTenant, r.Event = a.tenant != "", strings.ToLower(r.Event)
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.printEvents(ctx, c, r) })
 		},
 	}
@@ -116,7 +116,7 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 			res.Events, cut = res.Events[older:], true
 		}
 		for _, e := range res.Events {
-			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.auth.tenant { // an older host does not filter
+			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.tenant { // an older host does not filter
 				events = append(events, hostEvent{id, e})
 			}
 		}

@@ -66,7 +66,7 @@ func (a *app) tryFilter(ctx context.Context, queue string, filter *tierqv1.Filte
 			for _, clause := range filter.Lines() {
 				flags = append(flags, "--filter", clause)
 			}
-			defer a.complain("all matches: " + advice.In(a.auth.tenant, "tierq browse %s %s", queue, flags))
+			defer a.complain("all matches: " + advice.In(a.tenant, "tierq browse %s %s", queue, flags))
 		}
 		return a.printWithExamples(t, examples)
 	})

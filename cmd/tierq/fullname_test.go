@@ -25,7 +25,7 @@ func parsed(line string) (string, error) {
 		return "", err
 	}
 	words := append([]string{c.Flags().Lookup("tenant").Value.String() + ":"}, args...)
-	for _, name := range append([]string{"from-tenant"}, flagsOfQueues...) {
+	for _, name := range []string{"from-tenant", "queue", "as", "dead-letter-queue", "prefix"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Value.String() != f.DefValue {
 			words = append(words, name+"="+f.Value.String())
 		}

@@ -211,3 +211,8 @@ func groupDelete(a *app) *cobra.Command {
 		}),
 	}
 }
+
+// groupCommands returns the top-level command group.
+func groupCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{groupCommand(a)}
+}

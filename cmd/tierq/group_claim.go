@@ -67,15 +67,15 @@ func (a *app) claim(ctx context.Context, c *client.Client, queue, group string, 
 	if err != nil {
 		return err
 	}
-	r := &receiver{a: a, c: c, queue: queue, f: receiveFlags{group: group, output: output}, out: bufio.NewWriter(a.out)}
+	out := bufio.NewWriter(a.out)
 	var receipts []string
 	for _, d := range got.Deliveries {
 		receipts = append(receipts, d.Receipt)
-		if err := r.write(d); err != nil {
+		if err := a.writeDelivery(out, output, d); err != nil {
 			return fmt.Errorf("write a message: %w", err)
 		}
 	}
-	if err := r.out.Flush(); err != nil {
+	if err := out.Flush(); err != nil {
 		return fmt.Errorf("write messages: %w", err)
 	}
 	released := 0

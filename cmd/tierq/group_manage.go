@@ -98,7 +98,7 @@ func groupExplain(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				text := advice.Within(a.auth.tenant, cmp.Or(explainMoved(ctx, c, req, res.Verdict), res.Text))
+				text := advice.Within(a.tenant, cmp.Or(explainMoved(ctx, c, req, res.Verdict), res.Text))
 				if g := growthOf(ctx, c, args[0]); g != nil {
 					text += "; partitions are being added: " + doctor.GrowthText(g)
 				}

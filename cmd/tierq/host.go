@@ -16,9 +16,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-func fleetHostCommand(a *app) *cobra.Command {
+func fleetHostCommand(a *app, join *cobra.Command) *cobra.Command {
 	return parent("host", "list, add, drain and remove hosts (brokers)", hostList(a), hostDescribe(a), hostToken(a),
-		hostJoin(a), hostDrain(a), hostRemove(a), hostPauseRepair(a))
+		join, hostDrain(a), hostRemove(a), hostPauseRepair(a))
 }
 
 func hostID(text string) (uint64, error) {
@@ -271,8 +271,8 @@ func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error
 		}
 		select {
 		case <-ctx.Done():
-			return &checkError{fmt.Sprintf("%s: it continues in the fleet; run `tierq host drain %d` again to "+
-				"watch", said, id)}
+			return checkFailedf("%s: it continues in the fleet; run `tierq host drain %d` again to "+
+				"watch", said, id)
 		case <-time.After(drainPause):
 		}
 	}
@@ -409,7 +409,7 @@ func (a *app) rebalance(ctx context.Context, c *client.Client, noWait bool) erro
 		}
 		select {
 		case <-ctx.Done():
-			return &checkError{said + goOn}
+			return checkFailed(said + goOn)
 		case <-time.After(drainPause):
 		}
 	}
@@ -422,4 +422,17 @@ func moveLeaders(ctx context.Context, c *client.Client, moves []*tierqv1.LeaderM
 		}
 	}
 	return nil
+}
+
+// fleetCommands returns the top-level commands status, host, rebalance, replicate, leader and events. The caller
+// supplies join, the subcommand `host join`, because that command belongs to package server.
+func fleetCommands(a *app, join *cobra.Command) []*cobra.Command {
+	return []*cobra.Command{
+		statusCommand(a),
+		fleetHostCommand(a, join),
+		rebalanceCommand(a),
+		replicateCommand(a),
+		leaderCommand(a),
+		eventsCommand(a),
+	}
 }

@@ -18,24 +18,25 @@ type hostOutput struct {
 }
 
 // bufferOutput puts buffers before the app's outputs, and before the standard logger, which libraries use.
-func (a *app) bufferOutput() *hostOutput {
+func (a *app) bufferOutput() {
 	o := &hostOutput{restore: func() {}}
 	var stderr io.Writer = a.screen
-	if ownsProcess {
+	if a.ownsProcess {
 		signal.Ignore(syscall.SIGPIPE) // Go ends a program that writes to a stdout or stderr without a reader.
 		o.restore = unblockCrashOutput()
 		stderr = os.Stderr
 	}
 	o.out, o.err = logbuffer.New(a.out), logbuffer.New(stderr)
-	a.out, a.err = o.out, filtered{o.err, plainLines}
-	if ownsProcess {
+	a.out, a.err = o.out, plainWriter(o.err)
+	if a.ownsProcess {
 		log.SetOutput(a.err)
 	}
-	return o
+	a.hostOutput = o
 }
 
-// close waits for the last lines, for a bounded time. It does nothing for nil.
-func (o *hostOutput) close() {
+// flushOutput waits for the last lines, for a bounded time. It does nothing without bufferOutput.
+func (a *app) flushOutput() {
+	o := a.hostOutput
 	if o == nil {
 		return
 	}

@@ -10,8 +10,8 @@ import (
 // untilHangup returns a context that also ends with SIGHUP, so that a host whose terminal closes still hands over. The
 // signal stays caught for the rest of the process, because the kernel and the shell may each send it. Under nohup it
 // stays ignored.
-func untilHangup(ctx context.Context) context.Context {
-	if !ownsProcess || signal.Ignored(syscall.SIGHUP) {
+func (a *app) untilHangup(ctx context.Context) context.Context {
+	if !a.ownsProcess || signal.Ignored(syscall.SIGHUP) {
 		return ctx
 	}
 	ctx, cancel := context.WithCancel(ctx)

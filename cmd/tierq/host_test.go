@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/node"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -53,7 +54,7 @@ func testHostCommands(t *testing.T) {
 		return &tierqv1.CreateJoinTokenResponse{Token: issued, ExpiresMs: 0}, nil
 	})
 	require.Contains(t, s.ok("host", "token", "--ttl", "1m", "--file", file), "in "+file, "the attempt that failed has left nothing")
-	token, err := joinToken("", file)
+	token, err := node.ReadJoinToken(file)
 	require.NoError(t, err)
 	require.Equal(t, issued, token)
 	_, errs, exit := s.run("host", "token", "--ttl", "1m", "--file", file)
@@ -184,4 +185,13 @@ func testHostUsage(t *testing.T) {
 		require.Contains(t, errs, c.text, c.args)
 		require.Equal(t, 1, strings.Count(errs, "\n"), "one line: %s", errs)
 	}
+}
+
+func TestJoinTokenIsReadFromItsFile(t *testing.T) {
+	issued := "tierq-join-1-" + strings.Repeat("00", 32)
+	file := filepath.Join(t.TempDir(), "join.token")
+	require.NoError(t, os.WriteFile(file, []byte(issued+"\n"), 0o600))
+	token, err := joinToken("", file)
+	require.NoError(t, err)
+	require.Equal(t, issued, token)
 }

@@ -146,7 +146,7 @@ func (a *app) printInit(dir fleetdir.Dir, hosts []fleetdir.Host, steps []string)
 	if err := a.print(t); err != nil || a.json {
 		return err
 	}
-	_, err := fmt.Fprintf(filtered{a.out, plainLines}, "\nNext steps:\n  %s\n", strings.Join(steps, "\n  "))
+	_, err := fmt.Fprintf(plainWriter(a.out), "\nNext steps:\n  %s\n", strings.Join(steps, "\n  "))
 	return err
 }
 

@@ -30,10 +30,10 @@ func main() {
 // run executes one command line. It ends when ctx does.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if _, safe := stderr.(*os.File); !safe {
-		stderr = &lockedWriter{w: stderr}
+		stderr = newLockedWriter(stderr)
 	}
-	a := &app{in: stdin, out: stdout, err: filtered{stderr, plainLines}, screen: stderr}
-	a.outIsTerminal = isTerminal(stdout)
+	a := &app{in: stdin, out: stdout, err: plainWriter(stderr), screen: stderr}
+	a.outIsTerminal, a.ownsProcess = isTerminal(stdout), ownsProcess
 	return a.execute(ctx, args)
 }
 
@@ -44,7 +44,7 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	root.SetIn(a.in)
 	root.SetErr(a.err)
 	c, err := root.ExecuteContextC(ctx)
-	defer a.hostOutput.close()
+	defer a.flushOutput()
 	if isCancelled(ctx) {
 		return a.exitCancelled(c, err)
 	}

@@ -211,5 +211,22 @@ func nameHeld(t *table, sum *tierqv1.ActOnMessagesResponse) error {
 	if t.also("held_messages", list); sum.Held > heldNamed {
 		names = append(names, fmt.Sprintf("and %d more are leased", sum.Held-heldNamed))
 	}
-	return &checkError{strings.Join(names, ", ") + ": --take-held includes leased messages"}
+	return checkFailed(strings.Join(names, ", ") + ": --take-held includes leased messages")
+}
+
+// messageCommands returns the top-level commands send, receive, work, settle, browse, lookup, message, dead, delayed
+// and schedule.
+func messageCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{
+		sendCommand(a),
+		receiveCommand(a),
+		workCommand(a),
+		settleCommand(a),
+		browseCommand(a),
+		lookupCommand(a),
+		messageCommand(a),
+		deadCommand(a),
+		delayedCommand(a),
+		scheduleCommand(a),
+	}
 }

@@ -48,6 +48,9 @@ type lockedWriter struct {
 	w  io.Writer
 }
 
+// newLockedWriter returns a writer to w that several goroutines may use at once.
+func newLockedWriter(w io.Writer) io.Writer { return &lockedWriter{w: w} }
+
 func (l *lockedWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -253,3 +253,8 @@ func queueDelete(a *app) *cobra.Command {
 	}
 	return c
 }
+
+// queueCommands returns the top-level commands queue, apply and export.
+func queueCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{queueCommand(a), applyCommand(a), exportCommand(a)}
+}

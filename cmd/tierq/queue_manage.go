@@ -86,7 +86,7 @@ func queueConfigure(a *app) *cobra.Command {
 		Args: layout.checkArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if layout.all {
-				return a.configureAll(cmd.Context(), &layout)
+				return a.configureAllQueues(cmd.Context(), &layout)
 			}
 			if err := options.check(); err != nil {
 				return err

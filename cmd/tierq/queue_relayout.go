@@ -27,8 +27,8 @@ func (r relayout) call(ctx context.Context, c *client.Client,
 	return c.ChangeLayout(ctx, r.queue, change)
 }
 
-// configureAll is `queue configure --all`.
-func (a *app) configureAll(ctx context.Context, flags *layoutFlags) error {
+// configureAllQueues is `queue configure --all`.
+func (a *app) configureAllQueues(ctx context.Context, flags *layoutFlags) error {
 	change, err := flags.change(catalog.Layout{})
 	if err != nil {
 		return err
@@ -91,8 +91,8 @@ func (r relayout) await(ctx context.Context,
 			}
 			select {
 			case <-ctx.Done():
-				return &checkError{said + ": the change continues in the fleet; repeat the command to watch, or undo " +
-					"the change with --cancel"}
+				return checkFailed(said + ": the change continues in the fleet; repeat the command to watch, or undo " +
+					"the change with --cancel")
 			case <-time.After(drainPause):
 			}
 			switch now, err := r.call(ctx, c, nil); {

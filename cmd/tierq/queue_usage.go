@@ -32,7 +32,7 @@ func queueUsage(a *app) *cobra.Command {
 		Long:  queueUsageHelp,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			var queues []*tierqv1.QueueStats
-			req := &tierqv1.ListQueueStatsRequest{AllTenants: a.auth.tenant == "", Sort: "name", Limit: usagePage}
+			req := &tierqv1.ListQueueStatsRequest{AllTenants: a.tenant == "", Sort: "name", Limit: usagePage}
 			for more := true; more; req.Offset += usagePage {
 				page, err := c.ListQueueStats(ctx, req)
 				if err != nil {

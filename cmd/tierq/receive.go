@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -189,7 +188,7 @@ func (r *receiver) round(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	for _, d := range ds {
-		if err := r.write(d); err != nil {
+		if err := r.a.writeDelivery(r.out, r.f.output, d); err != nil {
 			return 0, fmt.Errorf("write a message: %w", err)
 		}
 	}
@@ -257,16 +256,18 @@ func newJSONHeader(name string, value []byte) jsonHeader {
 	return jsonHeader{name, append([]byte{}, value...), text} // nil would be null
 }
 
-func (r *receiver) write(d *client.Delivery) error {
-	if r.f.output == "body" {
+// writeDelivery writes one received message to out, as one line. format is "body" for the bare body, or "json". A
+// terminal gets a body without its control characters. The caller flushes out.
+func (a *app) writeDelivery(out *bufio.Writer, format string, d *client.Delivery) error {
+	if format == "body" {
 		body := d.Body
-		if r.a.outIsTerminal {
+		if a.outIsTerminal {
 			body = plainLines(body)
 		}
-		if _, err := r.out.Write(body); err != nil {
+		if _, err := out.Write(body); err != nil {
 			return err
 		}
-		return r.out.WriteByte('\n')
+		return out.WriteByte('\n')
 	}
 	m := jsonMessage{
 		Address: d.Address, Receipt: d.Receipt, Attempt: d.Attempt, Published: d.Published.UTC().Format(time.RFC3339Nano), Key: d.Key,
@@ -282,7 +283,7 @@ func (r *receiver) write(d *client.Delivery) error {
 	if !d.FirstDelivered.IsZero() && (d.Attempt > 1 || d.Round > 0) {
 		m.FirstDelivered = d.FirstDelivered.UTC().Format(time.RFC3339Nano)
 	}
-	return json.NewEncoder(filtered{r.out, escape.JSON}).Encode(m)
+	return json.NewEncoder(jsonWriter(out)).Encode(m)
 }
 
 func jsonBody(b []byte) (*string, []byte) {

@@ -29,9 +29,9 @@ func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
 	case code.UnknownQueue, code.UnknownGroup:
 		return withFittingAdvice(c, line)
 	case code.NotPermitted:
-		return line + asPartitionNote(c, a.auth.tenant)
+		return line + asPartitionNote(c, a.tenant)
 	case code.AuthFailed, code.TokenExpired:
-		return line + a.auth.source()
+		return line + a.tokenSource()
 	}
 	return line
 }
@@ -101,7 +101,7 @@ func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }
 
 func formatMillis(ms uint64) string {
 	if ms > math.MaxInt64/uint64(time.Millisecond) {
-		return formatCount(ms) + "ms"
+		return strconv.FormatUint(ms, 10) + "ms"
 	}
 	return notation.FormatDuration(time.Duration(ms) * time.Millisecond)
 }

@@ -65,7 +65,7 @@ func (a *app) awaitReplication(ctx context.Context, c *client.Client, res *tierq
 			res, err = c.Replicate(ctx, false)
 		}
 		if ctx.Err() != nil {
-			return &checkError{said + ": replication continues in the fleet; run `tierq replicate` again to watch"}
+			return checkFailed(said + ": replication continues in the fleet; run `tierq replicate` again to watch")
 		}
 		if err != nil {
 			return err

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -78,8 +77,8 @@ func createSchedule(c *client.Client, ctx context.Context,
 	}
 	if keys := definitions.DifferingScheduleKeys(have.Spec, req.Spec); len(keys) > 0 {
 		flags := strings.NewReplacer("_", "-", "headers", "header").Replace(strings.Join(keys, ", --"))
-		return nil, &checkError{fmt.Sprintf("schedule %q exists with a different --%s: "+
-			"to replace the schedule, use put instead of create", req.Name, flags)}
+		return nil, checkFailedf("schedule %q exists with a different --%s: "+
+			"to replace the schedule, use put instead of create", req.Name, flags)
 	}
 	return &tierqv1.PutScheduleResponse{Schedule: have}, nil
 }
@@ -177,7 +176,7 @@ func scheduleList(a *app) *cobra.Command {
 				return err
 			}
 			if i := slices.IndexFunc(list, (*tierqv1.Schedule).GetAhead); i >= 0 {
-				a.complain(api.ScheduleAhead(a.auth.tenant, args[0], list[i].Name))
+				a.complain(api.ScheduleAhead(a.tenant, args[0], list[i].Name))
 			}
 			return a.print(scheduleTable(list))
 		}),
@@ -192,7 +191,7 @@ func scheduleDescribe(a *app) *cobra.Command {
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.LookUpSchedule(ctx, args[0], args[1])
 			if s == nil {
-				return cmp.Or(err, api.UnknownSchedule(a.auth.tenant, args[0], args[1]))
+				return cmp.Or(err, api.UnknownSchedule(a.tenant, args[0], args[1]))
 			}
 			t, spec := scheduleTable([]*tierqv1.Schedule{s}), s.Spec.Canonical()
 			if !a.json { // JSON has these as fields already.
@@ -238,13 +237,16 @@ func scheduleTable(list []*tierqv1.Schedule) *table {
 		t.add(s.Name, when, spec.Zone, scheduleState(s), local(next[0]), local(next[1]), local(s.LastUnixMs), s.Fired,
 			s.Skipped, refusal)
 		body := bodyCells(spec.Body)
-		for _, f := range []field{
-			{"cron", spec.Cron}, {"every_ms", spec.EveryMs}, {"missed", definitions.MissedWord(spec.Missed)},
-			{"skip_if_pending", spec.SkipIfPending}, {"priority", spec.Priority}, {"ttl_ms", spec.TtlMs},
-			{"body", body[0]}, {"body_base64", body[1]}, {"partition", s.Partition}, {"last_address", s.LastAddress},
-		} {
-			t.also(f.name, f.value)
-		}
+		t.also("cron", spec.Cron)
+		t.also("every_ms", spec.EveryMs)
+		t.also("missed", definitions.MissedWord(spec.Missed))
+		t.also("skip_if_pending", spec.SkipIfPending)
+		t.also("priority", spec.Priority)
+		t.also("ttl_ms", spec.TtlMs)
+		t.also("body", body[0])
+		t.also("body_base64", body[1])
+		t.also("partition", s.Partition)
+		t.also("last_address", s.LastAddress)
 		if s.Skipping != nil {
 			t.also("pending_address", s.Skipping.Address)
 			t.also("pending_groups", strings.Join(s.Skipping.Groups, ","))

@@ -11,7 +11,7 @@ import (
 // as returns the program as it would be with --tenant.
 func (a *app) as(tenant string) *app {
 	other := *a
-	other.auth.tenant = tenant
+	other.tenant = tenant
 	return &other
 }
 
@@ -26,7 +26,7 @@ func (e *tenantError) Unwrap() error { return e.err }
 
 // inTenant adds the tenant to an error, unless the user knows it.
 func (a *app) inTenant(tenant string, err error) error {
-	if err == nil || tenant == "" || tenant == a.auth.tenant || tenant == backup.DefaultTenant {
+	if err == nil || tenant == "" || tenant == a.tenant || tenant == backup.DefaultTenant {
 		return err
 	}
 	return &tenantError{tenant, err}
@@ -34,11 +34,11 @@ func (a *app) inTenant(tenant string, err error) error {
 
 // checkTenant refuses an unknown --tenant, for the commands whose own calls a host answers for any name.
 func (a *app) checkTenant(ctx context.Context, c *client.Client) error {
-	if a.auth.tenant == "" {
+	if a.tenant == "" {
 		return nil
 	}
 	st, err := c.FleetStatus(ctx)
-	if err == nil && st.Tenant != "" && st.Tenant != a.auth.tenant {
+	if err == nil && st.Tenant != "" && st.Tenant != a.tenant {
 		_, err = c.LookUpQueue(ctx, "") // refused, unless the tenant is so new that the host had not heard of it
 	}
 	return err
@@ -62,7 +62,7 @@ func (a *app) withFleet(ctx context.Context, f func(context.Context, backup.Flee
 			a.complain(text)
 		}
 	}
-	return f(ctx, backup.Fleet{As: as, Tenant: a.auth.tenant, Note: note})
+	return f(ctx, backup.Fleet{As: as, Tenant: a.tenant, Note: note})
 }
 
 // withinTimeout bounds a whole command by --timeout, if that is given.

@@ -26,7 +26,7 @@ type sendInput struct {
 // openInput opens the file of --file. Without a path, or with "-", the input is stdin. Reads end with ctx.
 func (a *app) openInput(ctx context.Context, path string) (*sendInput, error) {
 	if path == "" || path == "-" {
-		stdin := &stoppable{ctx: ctx, r: a.in}
+		stdin := newStoppable(ctx, a.in)
 		return &sendInput{name: "stdin", r: stdin, close: func() error { return nil }, size: inputSize(a.in)}, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -36,7 +36,7 @@ func (a *app) openInput(ctx context.Context, path string) (*sendInput, error) {
 	if err != nil {
 		return nil, usagef("--file: %v", err)
 	}
-	return &sendInput{name: path, r: &stoppable{ctx: ctx, r: f}, close: f.Close, size: inputSize(f)}, nil
+	return &sendInput{name: path, r: newStoppable(ctx, f), close: f.Close, size: inputSize(f)}, nil
 }
 
 func (in *sendInput) Read(p []byte) (int, error) {

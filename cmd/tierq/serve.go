@@ -15,16 +15,16 @@ import (
 
 func serveCommand(a *app) *cobra.Command {
 	const short = "run a full host (broker) of a fleet, or a single server"
-	return withSingle(hostCommand("serve", short, node.RoleFull))
+	return withSingle(a, hostCommand(a, "serve", short, node.RoleFull))
 }
 
 func witnessCommand(a *app) *cobra.Command {
-	return hostCommand("witness", "run a witness host, which votes but stores no messages", node.RoleWitness)
+	return hostCommand(a, "witness", "run a witness host, which votes but stores no messages", node.RoleWitness)
 }
 
 // hostCommand runs the host that a file describes. The command names the role so that nobody starts a host as what it is
 // not by taking the wrong file.
-func hostCommand(use, short string, role node.Role) *cobra.Command {
+func hostCommand(a *app, use, short string, role node.Role) *cobra.Command {
 	var path string
 	c := &cobra.Command{
 		Use:   use + " --config FILE",
@@ -41,7 +41,7 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 				return usagef("%s: host %d is a %s host: start it with %s", path, cfg.Host, have,
 					advice.Command("tierq %s --config %s", commandOf(have), path))
 			}
-			return runHost(cmd.Context(), cfg)
+			return a.runHost(cmd.Context(), cfg)
 		},
 	}
 	c.Flags().StringVar(&path, "config", "", "configuration file (YAML) of this host")
@@ -49,8 +49,8 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 }
 
 // runHost runs the host of a valid configuration until ctx ends.
-func runHost(ctx context.Context, cfg node.Config) error {
-	cfg.Version = versionText()
+func (a *app) runHost(ctx context.Context, cfg node.Config) error {
+	cfg.Version = a.version
 	log, err := node.NewLogger(cfg.Log)
 	if err != nil {
 		return usagef("log: %q is not a level: use debug, info, warn or error", cfg.Log)
@@ -83,4 +83,15 @@ func hostError(err error) error {
 		return err
 	}
 	return fmt.Errorf("the host cannot run: %w", err)
+}
+
+// serverCommands returns the top-level commands dev, init, serve, witness and config.
+func serverCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{
+		devCommand(a),
+		initCommand(a),
+		serveCommand(a),
+		witnessCommand(a),
+		configCommand(a),
+	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // withSingle lets `serve` run a single server that has no file.
-func withSingle(c *cobra.Command) *cobra.Command {
+func withSingle(a *app, c *cobra.Command) *cobra.Command {
 	var single bool
 	var o node.SingleOptions
 	fs := c.Flags()
@@ -38,7 +38,7 @@ func withSingle(c *cobra.Command) *cobra.Command {
 		if err != nil {
 			return usagef("%v", node.WithFlags(err))
 		}
-		return runHost(cmd.Context(), cfg)
+		return a.runHost(cmd.Context(), cfg)
 	}
 	return c
 }

@@ -82,13 +82,13 @@ func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool)
 		}
 		switch {
 		case len(alarms) > 0:
-			return &checkError{fmt.Sprintf("%s: %s", t, strings.Join(alarms, "; "))}
+			return checkFailedf("%s: %s", t, strings.Join(alarms, "; "))
 		case !equal:
-			return &checkError{"the replicas differ: " + detail + ": " + t.command("check") +
-				" may say which of them is wrong; RB-2 of the runbook says what to do"}
+			return checkFailed("the replicas differ: " + detail + ": " + t.command("check") +
+				" may say which of them is wrong; RB-2 of the runbook says what to do")
 		case !comparable && wait:
-			return &checkError{"not comparable: " + detail + ": bring a missing replica back, or run " +
-				t.command("check")}
+			return checkFailed("not comparable: " + detail + ": bring a missing replica back, or run " +
+				t.command("check"))
 		case !comparable:
 			fmt.Fprintf(a.err, "not comparable: %s: %s compares at one index\n", detail, t.command("check"))
 		}
@@ -113,4 +113,9 @@ func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusRespon
 			last.GetIndex(), timeCell(last.GetBeganUnixMs()), checked.GetOutcome())
 	}
 	return t
+}
+
+// shardCommands returns the top-level commands shard and wal.
+func shardCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{shardCommand(a), walCommand(a)}
 }

@@ -70,7 +70,7 @@ func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) 
 		}
 	}
 	if last := len(findings) - 1; failed == nil && last >= 0 {
-		findings, failed = findings[:last], &checkError{findings[last]}
+		findings, failed = findings[:last], checkFailed(findings[last])
 	}
 	for _, f := range findings {
 		a.complain(f)

@@ -113,8 +113,8 @@ func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host ui
 		}
 		select {
 		case <-ctx.Done():
-			return &checkError{fmt.Sprintf("%s: it continues in the fleet; `tierq host list --moves` shows the "+
-				"progress", said)}
+			return checkFailedf("%s: it continues in the fleet; `tierq host list --moves` shows the "+
+				"progress", said)
 		case <-time.After(drainPause):
 		}
 	}

@@ -14,6 +14,7 @@ import (
 func TestShardRebuild(t *testing.T) { fleettest.Run(t, testShardRebuild) }
 
 func testShardRebuild(t *testing.T) {
+	const catalogShard = 1
 	s := newShell(t, 1)
 	steps := []string{"yield", "clear", "clear", "wipe", "add", "catch-up"}
 	asked := 0

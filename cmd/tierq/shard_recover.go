@@ -101,17 +101,17 @@ func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given 
 	}
 	if !given && isTerminal(a.out) {
 		fmt.Fprintf(a.err, "Type %d to continue: ", n)
-		line, _ := bufio.NewReader(&stoppable{ctx: ctx, r: a.in}).ReadString('\n')
+		line, _ := bufio.NewReader(newStoppable(ctx, a.in)).ReadString('\n')
 		if v, err := strconv.ParseUint(strings.TrimSpace(line), 10, 64); err == nil {
 			accept, given = v, true
 		}
 	}
 	switch {
 	case !given:
-		return &checkError{fmt.Sprintf("nothing was done: to continue, give --accept %d", n)}
+		return checkFailedf("nothing was done: to continue, give --accept %d", n)
 	case accept != n:
-		return &checkError{fmt.Sprintf("nothing was done: the number is %d, not %d: the host's state may have "+
-			"changed, so review the table again", n, accept)}
+		return checkFailedf("nothing was done: the number is %d, not %d: the host's state may have "+
+			"changed, so review the table again", n, accept)
 	}
 	return nil
 }

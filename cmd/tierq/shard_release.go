@@ -77,7 +77,7 @@ func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, ho
 	if err := a.printOne(row); err != nil || refusal == "" {
 		return err
 	}
-	return &checkError{"nothing was changed: " + refusal}
+	return checkFailed("nothing was changed: " + refusal)
 }
 
 func (t target) releaseWarning(st *tierqv1.CheckStatusResponse, host uint64) string {

@@ -46,12 +46,12 @@ func (a *app) targets(ctx context.Context, text string, in partitionFlag) ([]tar
 	err := a.withClient(ctx, func(ctx context.Context, c *client.Client) error {
 		q, err := c.LocateQueue(ctx, name)
 		for _, p := range q.GetPartitions() {
-			all = append(all, target{a.auth.tenant, name, p.Number})
+			all = append(all, target{a.tenant, name, p.Number})
 		}
 		return err
 	})
 	if in.given != nil {
-		all = []target{{a.auth.tenant, name, *in.given}}
+		all = []target{{a.tenant, name, *in.given}}
 	}
 	return all, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -56,9 +57,9 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 	t := newTable("PARTITION", "HOST", "RESULT", "INDEX", "KEYS", "BYTES", "ERROR")
 	bad := max(0, full-len(found))
 	for _, e := range found {
-		result, text := resultOK, ""
+		result, text := doctor.OK, ""
 		if e.Err != nil {
-			result, text = resultFail, e.Err.Error()
+			result, text = doctor.Fail, e.Err.Error()
 			bad++
 		}
 		// A host without an address is read at ADDRESS/hosts/ID.
@@ -70,7 +71,7 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 				return e.Partition == int(p.Number) && hosts[path.Base(e.API)] == r.Host
 			}
 			if r.Role == "full" && !slices.ContainsFunc(found, read) {
-				t.add(p.Number, r.Host, resultFail, 0, 0, 0, "the host does not answer reads: run `tierq doctor`")
+				t.add(p.Number, r.Host, doctor.Fail, 0, 0, 0, "the host does not answer reads: run `tierq doctor`")
 			}
 		}
 	}
@@ -78,7 +79,7 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 		return err
 	}
 	if bad > 0 {
-		return &checkError{fmt.Sprintf("%d of %d replicas are damaged, or were not read", bad, max(full, len(found)))}
+		return checkFailedf("%d of %d replicas are damaged, or were not read", bad, max(full, len(found)))
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func shardWatch(a *app) *cobra.Command {
 			if w.once && w.follow {
 				return usagef("give --once or --follow, not both")
 			}
-			if w.request.OwnTenant = a.auth.tenant != ""; len(args) == 1 {
+			if w.request.OwnTenant = a.tenant != ""; len(args) == 1 {
 				if err := w.narrow(cmd.Context(), args[0]); err != nil {
 					return err
 				}
@@ -98,7 +98,7 @@ func (w *catchUpWatch) run(ctx context.Context, c *client.Client) error {
 		}
 	}
 	if len(last.GetCatchUps()) > 0 {
-		return &checkError{"the watch has ended, but the catch-up continues: repeat the command to watch"}
+		return checkFailed("the watch has ended, but the catch-up continues: repeat the command to watch")
 	}
 	return nil
 }

@@ -100,13 +100,13 @@ func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir
 	}
 	switch {
 	case errors.Is(err, backup.ErrBase) && backup.IsCorrupt(err):
-		return &checkError{err.Error() + ": give --base another backup, or leave the flag out"}
+		return checkFailed(err.Error() + ": give --base another backup, or leave the flag out")
 	case errors.Is(err, backup.ErrBase):
 		return usagef("%v: give --base a finished backup, or leave the flag out", err)
 	case errors.Is(err, backup.ErrNoQueues) && fleet.Tenant != "":
-		return &checkError{fmt.Sprintf("tenant %s has no queues: %v", fleet.Tenant, err)}
+		return checkFailedf("tenant %s has no queues: %v", fleet.Tenant, err)
 	case errors.Is(err, backup.ErrNoQueues):
-		return &checkError{"the fleet has no queues: " + err.Error()}
+		return checkFailed("the fleet has no queues: " + err.Error())
 	case err != nil && m != nil && len(queues) == 0:
 		return ifCancelled(backupError(err), "%s is saved, but the fleet may not have recorded the backup", dir)
 	case err != nil:
@@ -189,7 +189,8 @@ func snapshotList(a *app) *cobra.Command {
 				return err
 			}
 			if damaged > 0 {
-				return &checkError{fmt.Sprintf("%d backups have a damaged manifest: restore that file, or take the backup again", damaged)}
+				return checkFailedf("%d backups have a damaged manifest: restore that file, or take the backup again",
+					damaged)
 			}
 			return nil
 		},
@@ -230,7 +231,7 @@ func backupError(err error) error {
 	case err == nil:
 		return nil
 	case backup.IsCorrupt(err):
-		return &checkError{err.Error() + ": do not use any part of this backup: take another backup"}
+		return checkFailed(err.Error() + ": do not use any part of this backup: take another backup")
 	case errors.Is(err, fs.ErrNotExist):
 		return usagef("%v", err)
 	}
@@ -313,3 +314,8 @@ var _ interface {
 	backup.Recorder
 	backup.TokenLister
 } = (*client.Client)(nil)
+
+// backupCommands returns the top-level command snapshot.
+func backupCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{snapshotCommand(a)}
+}

@@ -49,9 +49,9 @@ func (a *app) runBackup(ctx context.Context, fleet backup.Fleet, dir string, kee
 	}
 	switch {
 	case errors.Is(err, backup.ErrRunning):
-		return &checkError{err.Error() + ": wait until that run has ended"}
+		return checkFailed(err.Error() + ": wait until that run has ended")
 	case errors.Is(err, backup.ErrLatest):
-		return &checkError{fmt.Sprintf("%s is saved, but %v", done.Dir, err)}
+		return checkFailedf("%s is saved, but %v", done.Dir, err)
 	case done.Manifest != nil:
 		return ifCancelled(err, "%s is saved, but the fleet may not have recorded the backup", done.Dir)
 	}
@@ -62,6 +62,13 @@ func (a *app) runBackup(ctx context.Context, fleet backup.Fleet, dir string, kee
 type outageError struct{ error }
 
 func (e outageError) Unwrap() error { return e.error }
+
+// isOutage reports whether err is a transient refusal of `tierq snapshot run`. The program then exits with the code of
+// an unreachable fleet, so that a timer knows that a later run may succeed.
+func isOutage(err error) bool {
+	_, ok := errors.AsType[outageError](err)
+	return ok
+}
 
 // asOutage marks the refusals of a fleet that is partly down or busy. A timer repeats only those runs.
 func asOutage(err error) error {

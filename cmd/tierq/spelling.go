@@ -14,9 +14,7 @@ import (
 // command can lack them.
 func (a *app) easeTyping(c *cobra.Command) {
 	addAliases(c)
-	c.Flags().VisitAll(acceptAnyCase)
-	c.Flags().VisitAll(acceptUnits)
-	c.PersistentFlags().VisitAll(acceptUnits)
+	wrapFlags(c)
 	a.addCompletions(c)
 	followUsage(c)
 	for _, sub := range c.Commands() {
@@ -55,7 +53,7 @@ func similarCommands(c *cobra.Command, word string) []string {
 		}
 		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
 			shown := sub.Name()
-			if usual := usualNames[commandWords(sub)]; usual != "" && strings.HasPrefix(name, usual) {
+			if usual := sub.Annotations[usualNameKey]; usual != "" && strings.HasPrefix(name, usual) {
 				shown = usual
 			}
 			names, paths[name] = append(names, name), "`"+c.CommandPath()+" "+shown+"`"

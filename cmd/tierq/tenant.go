@@ -50,7 +50,7 @@ func tenantConfigure(a *app) *cobra.Command {
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		switch {
 		case have == nil:
-			return nil, &checkError{advice.NoTenant(name)}
+			return nil, checkFailed(advice.NoTenant(name))
 		case !q.hasTotals() && !q.hasLimits():
 			return nil, nil
 		}
@@ -112,11 +112,11 @@ func tenantDescribe(a *app) *cobra.Command {
 			if len(args) == 0 {
 				return nil
 			}
-			if c.Flags().Changed("tenant") && a.auth.tenant != args[0] {
+			if c.Flags().Changed("tenant") && a.tenant != args[0] {
 				return usagef("the argument %.80q and --tenant %.80q name different tenants: give only one",
-					args[0], a.auth.tenant)
+					args[0], a.tenant)
 			}
-			a.auth.tenant = args[0]
+			a.tenant = args[0]
 			return checkName("tenant", args[0])
 		},
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {

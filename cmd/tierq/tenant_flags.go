@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -78,9 +77,9 @@ func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 		{"max-streams", uint64(have.Streams.GetLimit()), uint64(q.streams)},
 	} {
 		if quota.want != 0 && quota.want != quota.have {
-			return &checkError{fmt.Sprintf("tenant %q exists with --%s %d, not %d: change it with %s",
+			return checkFailedf("tenant %q exists with --%s %d, not %d: change it with %s",
 				have.Name, quota.flag, quota.have, quota.want,
-				advice.Command("tierq tenant configure %s --%s %d", have.Name, quota.flag, quota.want))}
+				advice.Command("tierq tenant configure %s --%s %d", have.Name, quota.flag, quota.want))
 		}
 	}
 	return nil

@@ -36,6 +36,14 @@ type filtered struct {
 	filter func([]byte) []byte
 }
 
+// plainWriter returns a writer that passes text through PlainText on its way to w. A write must not end in the middle
+// of a character.
+func plainWriter(w io.Writer) io.Writer { return filtered{w, plainLines} }
+
+// jsonWriter returns a writer that escapes invisible and control characters in JSON on its way to w. A write must not
+// end in the middle of a character.
+func jsonWriter(w io.Writer) io.Writer { return filtered{w, escape.JSON} }
+
 func (f filtered) Write(p []byte) (int, error) {
 	if _, err := f.w.Write(f.filter(p)); err != nil {
 		return 0, err

@@ -37,6 +37,6 @@ func (a *app) connection() connection.Settings {
 	s := connection.FromEnv()
 	s.Addr, s.TLS, s.ServerName = a.addr, a.tls.on, a.tls.serverName
 	s.Files = certs.Files{CA: a.tls.ca, Cert: a.tls.cert, Key: a.tls.key}
-	s.TokenFile, s.Tenant = a.auth.file, a.auth.tenant
+	s.TokenFile, s.Tenant = a.auth.file, a.tenant
 	return s
 }

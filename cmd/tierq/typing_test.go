@@ -300,6 +300,7 @@ func (f *tokenFleet) walk(line string) (all []string) {
 }
 
 func typeCutLists(f *tokenFleet) {
+	const maxHeld = 1000                    // The help of --messages gives this number.
 	f.ok("queue create cut --partitions 3") // The last partition stays empty.
 	f.ok("group create cut g")
 	for p := range 2 {

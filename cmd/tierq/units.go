@@ -5,10 +5,19 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/tierq/tierq/node/notation"
 )
+
+// wrapFlags makes the flags of c accept more spellings: choices in any case, and numbers and durations with units such
+// as 10GiB or 7d.
+func wrapFlags(c *cobra.Command) {
+	c.Flags().VisitAll(acceptAnyCase)
+	c.Flags().VisitAll(acceptUnits)
+	c.PersistentFlags().VisitAll(acceptUnits)
+}
 
 // withUnits is the value of a duration, size or count flag. It takes whatever pflag's own value takes, and also the
 // spellings of package notation. The flag keeps its type in the help.

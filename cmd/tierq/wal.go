@@ -4,12 +4,10 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/internal/escape"
 	"github.com/tierq/tierq/wal"
 )
 
@@ -24,7 +22,7 @@ func walDump(a *app) *cobra.Command {
 		Short: "print every record of a log directory or segment file, one per line",
 		RunE: readingFiles(func(args []string) error {
 			out := bufio.NewWriterSize(a.out, 256<<10)
-			err := wal.Dump(filtered{out, plainLines}, args[0])
+			err := wal.Dump(plainWriter(out), args[0])
 			return walError(errors.Join(err, out.Flush()))
 		}),
 	}
@@ -43,7 +41,8 @@ func walVerify(a *app) *cobra.Command {
 				return err
 			}
 			if n := len(r.Problems); n > 0 {
-				return &checkError{fmt.Sprintf("%d problems in %s: keep a copy of it, and replace this host's replicas from the others", n, args[0])}
+				return checkFailedf("%d problems in %s: keep a copy of it, and replace this host's replicas from the "+
+					"others", n, args[0])
 			}
 			return nil
 		}),
@@ -66,9 +65,9 @@ func walStats(a *app) *cobra.Command {
 
 func (a *app) printLog(r wal.Report) error {
 	if a.json {
-		return json.NewEncoder(filtered{a.out, escape.JSON}).Encode(r)
+		return json.NewEncoder(jsonWriter(a.out)).Encode(r)
 	}
-	return r.Print(filtered{a.out, plainLines})
+	return r.Print(plainWriter(a.out))
 }
 
 // walError tells a wrong path, which the user can mend, from a damaged log.
@@ -78,7 +77,7 @@ func walError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, wal.ErrCorrupt):
-		return &checkError{err.Error() + ": keep a copy of it, and replace this host's replicas from the others"}
+		return checkFailed(err.Error() + ": keep a copy of it, and replace this host's replicas from the others")
 	case errors.As(err, &path) && errors.Is(err, fs.ErrNotExist):
 		return usagef("%v: name the directory of a host's log", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/fleettest"
@@ -63,7 +64,9 @@ func (f *tokenFleet) stats(queue string) (status int, body string) {
 
 // restoreUnchecked restores a queue as an older program does, which leaves the quotas to the hosts.
 func (f *tokenFleet) restoreUnchecked(tenant, queue, dir string) error {
-	a := &app{addr: f.api, auth: authFlags{file: f.path("operator"), tenant: tenant}}
+	a, flags := &app{}, pflag.NewFlagSet("", pflag.ContinueOnError)
+	a.registerFlags(flags)
+	require.NoError(f.t, flags.Parse([]string{"--addr", f.api, "--token-file", f.path("operator"), "--tenant", tenant}))
 	return a.withPatience(f.t.Context(), func(ctx context.Context, c *client.Client) error {
 		_, err := backup.Restore(ctx, c, dir, backup.RestoreOptions{Queue: queue})
 		return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -116,7 +115,7 @@ func (a *app) work(ctx context.Context, f workFlags) (err error) {
 		return err
 	}
 	o.Slog, o.RefreshEvery = r.Log, 0 // Unlike a short command, a worker must learn of new hosts.
-	if ownsProcess {
+	if a.ownsProcess {
 		ctx, r.Abort = watchSignals(ctx)
 	}
 	return withOptions(ctx, o, r.Run)
@@ -124,7 +123,7 @@ func (a *app) work(ctx context.Context, f workFlags) (err error) {
 
 func (a *app) workTarget(f workFlags) (work.Target, error) {
 	if f.endpoint.URL == "" {
-		var out io.Writer = &lockedWriter{w: a.out}
+		out := newLockedWriter(a.out)
 		if file, ok := a.out.(*os.File); ok {
 			out = file
 		}
