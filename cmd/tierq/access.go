@@ -3,76 +3,28 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"github.com/tierq/tierq/internal/connection"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/node"
-	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-// authFlags are who calls. A token on the command line would be seen by everybody on the machine, so there is no flag for one.
-type authFlags struct {
-	file string
-	text *string // the token, once it was read
-}
-
-func (f *authFlags) register(fs *pflag.FlagSet, env connection.Settings) {
-	fs.StringVar(&f.file, "token-file", env.TokenFile,
-		"file that contains the access token, if the fleet requires one (env TIERQ_TOKEN_FILE, or TIERQ_TOKEN for "+
-			"the token itself)")
-}
-
-// readCredentials reads the first token once: a command may make several clients, and the file may be a pipe.
-func (a *app) readCredentials() error {
-	if a.auth.text != nil {
-		return nil
-	}
-	if a.tenant != "" {
-		if err := checkName("tenant", a.tenant); err != nil {
-			return err
-		}
-	}
-	token, err := a.connection().ReadToken(flagNames)
-	if errors.Is(err, notation.ErrNoToken) {
-		a.complain("warning: " + err.Error())
-	} else if err != nil {
-		return usagef("%v", err)
-	}
-	a.auth.text = &token
-	a.warnOfOpenSecret("--token-file", a.auth.file)
-	a.warnOfOpenSecret("--cert-key", a.tls.key)
-	return nil
-}
-
-// tokenSource is added to the refusal of a token.
-func (a *app) tokenSource() string {
-	switch {
-	case a.auth.file != "":
-		return " (the token is from " + a.auth.file + ")"
-	case os.Getenv("TIERQ_TOKEN") != "":
-		return " (the token is from TIERQ_TOKEN)"
-	}
-	return ""
-}
-
-func tokenCommand(a *app) *cobra.Command {
-	return parent("token", "manage the access tokens of clients",
+func tokenCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("token", "manage the access tokens of clients",
 		tokenCreate(a), tokenList(a), tokenDescribe(a), tokenRevoke(a), tokenGenerate(a))
 }
 
 const tokenFileHelp = "write the token to this new file, which only you can read, instead of printing it"
 
-func tokenCreate(a *app) *cobra.Command {
+func tokenCreate(a *cli.App) *cobra.Command {
 	t := &tierqv1.Token{}
 	var terms termFlags
 	var file string
@@ -84,12 +36,12 @@ func tokenCreate(a *app) *cobra.Command {
 			if err := terms.apply(cmd, t); err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if t.Sqs {
-					return a.createSigningToken(ctx, c, t, file)
+					return createSigningToken(ctx, a, c, t, file)
 				}
 				var id uint64
-				shown, err := a.keepToken(file, func() (string, error) {
+				shown, err := a.IssueToken(file, func() (string, error) {
 					res, err := c.CreateToken(ctx, t)
 					id = res.GetId()
 					return res.GetToken(), err
@@ -97,9 +49,9 @@ func tokenCreate(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				out := newTable("TOKEN_ID", "TENANT", "ROLES", "TOKEN")
-				out.add(id, t.Tenant, strings.Join(t.Roles, ","), shown)
-				return a.print(withTerms(out, t))
+				out := cli.NewTable("TOKEN_ID", "TENANT", "ROLES", "TOKEN")
+				out.AddRow(id, t.Tenant, strings.Join(t.Roles, ","), shown)
+				return a.Print(withTerms(out, t))
 			})
 		},
 	}
@@ -113,38 +65,38 @@ func tokenCreate(a *app) *cobra.Command {
 	return c
 }
 
-func tokenList(a *app) *cobra.Command {
+func tokenList(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "list the tokens, without their secrets",
 		Long: "List the tokens. The fleet does not store their secrets, so it cannot show them. An expired token\n" +
 			"stays in the list for a week.",
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			ts, err := a.listTokens(ctx, c)
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
+			ts, err := listTokens(ctx, a, c)
 			if err != nil {
 				return err
 			}
-			return a.print(tokenTable(ts))
+			return a.Print(tokenTable(ts))
 		}),
 	}
 }
 
-func (a *app) listTokens(ctx context.Context, c *client.Client) ([]*tierqv1.Token, error) {
-	if err := a.checkTenant(ctx, c); err != nil {
+func listTokens(ctx context.Context, a *cli.App, c *client.Client) ([]*tierqv1.Token, error) {
+	if err := a.CheckTenant(ctx, c); err != nil {
 		return nil, err
 	}
 	ts, err := c.ListTokens(ctx)
 	if err == nil {
-		a.noteOldList(ctx, c)
+		a.NoteStaleCatalog(ctx, c)
 	}
 	return ts, err
 }
 
-func tokenTable(ts []*tierqv1.Token) *table {
-	out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID", "GRANTS", "EXPIRES", "EXPIRED")
+func tokenTable(ts []*tierqv1.Token) *cli.Table {
+	out := cli.NewTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID", "GRANTS", "EXPIRES", "EXPIRED")
 	for _, t := range ts {
 		grants, expires := termCells(t)
-		out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId,
+		out.AddRow(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId,
 			grants, expires, hasExpired(t))
 	}
 	return out
@@ -153,12 +105,12 @@ func tokenTable(ts []*tierqv1.Token) *table {
 func tokenID(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || id == 0 {
-		return 0, usagef("token %.80q: use the token's id, a number that `tierq token list` shows", text)
+		return 0, cli.Usagef("token %.80q: use the token's id, a number that `tierq token list` shows", text)
 	}
 	return id, nil
 }
 
-func tokenDescribe(a *app) *cobra.Command {
+func tokenDescribe(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe TOKEN_ID",
 		Short: "show a token's tenant, roles and expiry",
@@ -167,18 +119,18 @@ func tokenDescribe(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				ts, err := a.listTokens(ctx, c)
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				ts, err := listTokens(ctx, a, c)
 				if ts = slices.DeleteFunc(ts, func(t *tierqv1.Token) bool { return t.Id != id }); len(ts) == 0 {
-					return cmp.Or(err, checkFailedf("there is no token %d: check the id", id))
+					return cmp.Or(err, cli.CheckFailedf("there is no token %d: check the id", id))
 				}
-				return a.printOptions(tokenTable(ts))
+				return a.PrintVertical(tokenTable(ts))
 			})
 		},
 	}
 }
 
-func tokenRevoke(a *app) *cobra.Command {
+func tokenRevoke(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN_ID",
 		Short: "revoke a token, so that the fleet refuses it",
@@ -187,12 +139,13 @@ func tokenRevoke(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.RevokeToken(ctx, id) })
+			return a.WithClient(cmd.Context(),
+				func(ctx context.Context, c *client.Client) error { return c.RevokeToken(ctx, id) })
 		},
 	}
 }
 
-func tokenGenerate(a *app) *cobra.Command {
+func tokenGenerate(a *cli.App) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "generate",
@@ -201,9 +154,9 @@ func tokenGenerate(a *app) *cobra.Command {
 			"configuration names a file that contains it. A client with that token is then an operator, and can\n" +
 			"create the other tokens.",
 		RunE: func(*cobra.Command, []string) error {
-			shown, err := a.keepToken(file, func() (string, error) { return node.NewOperatorToken(), nil })
+			shown, err := a.IssueToken(file, func() (string, error) { return node.NewOperatorToken(), nil })
 			if err == nil && file == "" {
-				_, err = fmt.Fprintln(a.out, shown)
+				_, err = fmt.Fprintln(a.Out, shown)
 			}
 			return err
 		},
@@ -213,6 +166,6 @@ func tokenGenerate(a *app) *cobra.Command {
 }
 
 // accessCommands returns the top-level commands tenant, token and trail.
-func accessCommands(a *app) []*cobra.Command {
+func accessCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{tenantCommand(a), tokenCommand(a), trailCommand(a)}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 )
 
 // usualNames are the aliases that users of other brokers try first, by the command's path. Lists of commands show them.
@@ -31,29 +33,10 @@ var aliasesByVerb = map[string][]string{
 func addAliases(c *cobra.Command) {
 	path := commandWords(c)
 	c.Aliases = slices.Concat(strings.Fields(usualNames[path]), aliasesByPath[path], aliasesByVerb[c.Name()])
-	setUsualName(c, usualNames[path])
+	cmdline.SetUsualName(c, usualNames[path])
 	if c.HasSubCommands() {
 		c.ValidArgsFunction = completeAliases
 	}
-}
-
-// usualNameKey is the annotation of a command under which SetUsualName stores its alias.
-const usualNameKey = "usual-name"
-
-// setUsualName records the alias of c that users of other brokers try first, such as "backup" for `snapshot`. Lists of
-// commands and suggestions for mistyped commands then show that alias. An empty name records nothing.
-func setUsualName(c *cobra.Command, name string) {
-	if name != "" {
-		c.Annotations = map[string]string{usualNameKey: name}
-	}
-}
-
-// listedName is how a list of commands shows c.
-func listedName(c *cobra.Command) string {
-	if usual := c.Annotations[usualNameKey]; usual != "" {
-		return c.Name() + " (" + usual + ")"
-	}
-	return c.Name()
 }
 
 // completeAliases adds to the subcommands that cobra offers. The usual names are always offered. Other aliases are

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 )
@@ -32,7 +33,7 @@ func TestUsualNames(t *testing.T) {
 }
 
 func TestANounThatCreatesAlsoListsAndDescribes(t *testing.T) {
-	eachCommand((&app{}).rootCommand(), func(c *cobra.Command) {
+	eachCommand(rootCommand(&cli.App{}), func(c *cobra.Command) {
 		has := func(verb string) bool {
 			sub, _, _ := c.Find([]string{verb})
 			return sub != c

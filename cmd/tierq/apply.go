@@ -15,13 +15,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/escape"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func applyCommand(a *app) *cobra.Command {
+func applyCommand(a *cli.App) *cobra.Command {
 	var path string
 	var dryRun bool
 	c := &cobra.Command{
@@ -32,16 +33,16 @@ func applyCommand(a *app) *cobra.Command {
 			"command checks the whole file before the first change, and never deletes anything. `tierq export`\n" +
 			"writes such a file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			a.collectEarly()
-			file, err := a.readDefinitions(cmd.Context(), path)
+			limitHeap(a)
+			file, err := readDefinitions(cmd.Context(), a, path)
 			if err != nil {
 				return err
 			}
-			err = a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {
-				return a.apply(ctx, fleet, file, dryRun)
+			err = withDefinitions(cmd.Context(), a, func(ctx context.Context, fleet definitions.Fleet) error {
+				return apply(ctx, a, fleet, file, dryRun)
 			})
-			if summary, refused := a.listProblems(path, err); refused {
-				return checkFailed(summary)
+			if summary, refused := listProblems(a, path, err); refused {
+				return cli.CheckFailed(summary)
 			}
 			return err
 		},
@@ -55,38 +56,38 @@ func applyCommand(a *app) *cobra.Command {
 // near this size, but Go would let as much garbage pile up.
 const applyHeapBytes = 180 << 20
 
-func (a *app) collectEarly() {
-	if a.ownsProcess && os.Getenv("GOMEMLIMIT") == "" {
+func limitHeap(a *cli.App) {
+	if a.OwnsProcess && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(applyHeapBytes)
 	}
 }
 
-func (a *app) readDefinitions(ctx context.Context, path string) (*definitions.File, error) {
+func readDefinitions(ctx context.Context, a *cli.App, path string) (*definitions.File, error) {
 	var raw []byte
 	var err error
 	switch path {
 	case "":
-		return nil, usagef("give -f FILE, or -f - for standard input")
+		return nil, cli.Usagef("give -f FILE, or -f - for standard input")
 	case "-":
-		raw, err = definitions.Format.Read(newStoppable(ctx, a.in))
+		raw, err = definitions.Format.Read(cli.ContextReader(ctx, a.In))
 	default:
 		raw, err = definitions.Format.ReadFile(path)
 	}
-	if isCancelled(ctx) {
-		return nil, cutShort("nothing was changed")
+	if cli.IsCancelled(ctx) {
+		return nil, cli.Cancelled("nothing was changed")
 	}
 	if err != nil {
-		return nil, usagef("--file: %v", err)
+		return nil, cli.Usagef("--file: %v", err)
 	}
 	file, err := definitions.Parse(raw)
-	if summary, refused := a.listProblems(path, err); refused {
-		return nil, usagef("%s", summary)
+	if summary, refused := listProblems(a, path, err); refused {
+		return nil, cli.Usagef("%s", summary)
 	}
 	return file, err
 }
 
 // listProblems prints each problem of a file that err refuses, and returns the line to end with.
-func (a *app) listProblems(path string, err error) (summary string, refused bool) {
+func listProblems(a *cli.App, path string, err error) (summary string, refused bool) {
 	problems, refused := errors.AsType[definitions.Problems](err)
 	if !refused {
 		return "", false
@@ -95,19 +96,19 @@ func (a *app) listProblems(path string, err error) (summary string, refused bool
 		path = "standard input"
 	}
 	for line := range strings.Lines(problems.Error()) {
-		a.complain(path + ": " + line)
+		a.Note(path + ": " + line)
 	}
 	return fmt.Sprintf("%s is not applied because of %d problem(s)", path, len(problems)), true
 }
 
 // withDefinitions runs f with clients that give up as soon as no address answers. Only --timeout bounds the whole.
-func (a *app) withDefinitions(ctx context.Context, f func(context.Context, definitions.Fleet) error) error {
-	o, err := a.options()
+func withDefinitions(ctx context.Context, a *cli.App, f func(context.Context, definitions.Fleet) error) error {
+	o, err := a.ClientOptions()
 	if err != nil {
 		return err
 	}
-	o.FailFast, o.CallTimeout = true, a.tryFor(time.Minute)
-	ctx, cancel := a.withinTimeout(ctx)
+	o.FailFast, o.CallTimeout = true, a.TimeoutOr(time.Minute)
+	ctx, cancel := a.TimeoutContext(ctx)
 	var clients []*client.Client
 	defer func() {
 		cancel()
@@ -126,10 +127,10 @@ func (a *app) withDefinitions(ctx context.Context, f func(context.Context, defin
 	await := func(ctx context.Context, c *client.Client, q *tierqv1.Queue, partitions uint32) error {
 		ctx, cancel := context.WithTimeout(ctx, o.CallTimeout)
 		defer cancel()
-		_, err := a.awaitGrowth(ctx, c, q, partitions)
+		_, err := awaitGrowth(ctx, a, c, q, partitions)
 		return err
 	}
-	return f(ctx, definitions.Fleet{Client: open, Tenant: a.tenant, AwaitGrowth: await, Note: a.complain})
+	return f(ctx, definitions.Fleet{Client: open, Tenant: a.Tenant, AwaitGrowth: await, Note: a.Note})
 }
 
 // applied is what `apply` prints. After a failure it has the changes that were made.
@@ -157,18 +158,18 @@ func (r applied) writeJSON(to io.Writer) error {
 	return w.Flush() // reports the first error of any write
 }
 
-func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
+func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
 	plan, err := definitions.NewPlan(ctx, fleet, file)
 	if err != nil {
-		return ifCancelled(err, "nothing was changed")
+		return cli.OnCancel(err, "nothing was changed")
 	}
 	for _, note := range plan.Notes {
-		a.complain(note)
+		a.Note(note)
 	}
 	result := applied{DryRun: dryRun, Unchanged: plan.Unchanged}
 	done := func(c definitions.Change) {
-		if result.Changes = append(result.Changes, c); !a.json {
-			fmt.Fprint(plainWriter(a.out), changeText(c))
+		if result.Changes = append(result.Changes, c); !a.JSON {
+			fmt.Fprint(cli.PlainWriter(a.Out), changeText(c))
 		}
 	}
 	if dryRun {
@@ -179,14 +180,14 @@ func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definiti
 			}
 		}
 	} else if err = definitions.Apply(ctx, fleet, file, plan, done); err != nil && len(result.Changes) > 0 {
-		a.complain(fmt.Sprintf("%d of %d changes were applied: repeat the command to apply the rest",
+		a.Note(fmt.Sprintf("%d of %d changes were applied: repeat the command to apply the rest",
 			len(result.Changes), plan.Len()))
 	}
-	if a.json {
-		return cmp.Or(err, result.writeJSON(a.out))
+	if a.JSON {
+		return cmp.Or(err, result.writeJSON(a.Out))
 	}
 	if err == nil {
-		_, err = fmt.Fprintln(a.out, result.summary())
+		_, err = fmt.Fprintln(a.Out, result.summary())
 	}
 	return err
 }

@@ -10,11 +10,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 )
 
 // arguments returns the arguments and the --group that a command would run with.
 func arguments(path string, words ...string) (args []string, group string, err error) {
-	root := (&app{out: io.Discard, err: io.Discard}).rootCommand()
+	root := rootCommand(&cli.App{Out: io.Discard, Err: io.Discard})
 	c, rest, err := root.Find(append(strings.Fields(path), words...))
 	if err == nil {
 		err = c.ParseFlags(rest)
@@ -25,19 +28,19 @@ func arguments(path string, words ...string) (args []string, group string, err e
 	if err != nil {
 		return nil, "", err
 	}
-	args, err = placeGroup(c, c.Flags().Args())
+	args, err = cmdline.PlaceGroup(c, c.Flags().Args())
 	group, _ = c.Flags().GetString("group") // "" without such a flag
 	return args, group, err
 }
 
 func TestEveryCommandExplainsItsArguments(t *testing.T) {
 	withGroup := 0
-	eachCommand((&app{out: io.Discard}).rootCommand(), func(c *cobra.Command) {
+	eachCommand(rootCommand(&cli.App{Out: io.Discard}), func(c *cobra.Command) {
 		if c.HasSubCommands() {
 			return
 		}
 		path, usage := commandWords(c), " (usage: "+c.Parent().CommandPath()+" "+c.Use+")"
-		required, most := argumentBounds(c)
+		required, most := cmdline.ArgumentBounds(c)
 		for n := range required {
 			_, _, err := arguments(path, slices.Repeat([]string{"1"}, n)...)
 			assert.EqualError(t, err, "missing "+strings.Join(required[n:], " and ")+usage)
@@ -61,15 +64,15 @@ func TestEveryCommandExplainsItsArguments(t *testing.T) {
 
 func checkBothFormsOfGroup(t *testing.T, c *cobra.Command) {
 	path := commandWords(c)
-	required, _ := argumentBounds(c)
-	switch placeholder(c, 1) {
+	required, _ := cmdline.ArgumentBounds(c)
+	switch cmdline.Placeholder(c, 1) {
 	case "address", "id":
 		requireUsage(t, "use --group g", path+" q g")
 		return
 	case "receipt":
 		return
 	}
-	require.Equal(t, "group", placeholder(c, 1), "%s takes --group: add [GROUP] to its usage line", path)
+	require.Equal(t, "group", cmdline.Placeholder(c, 1), "%s takes --group: add [GROUP] to its usage line", path)
 	rest := strings.Repeat(" 7", max(len(required)-2, 0))
 	for _, form := range []string{"q g" + rest, "q --group g" + rest, "q g --group g" + rest} {
 		args, group, err := arguments(path, strings.Fields(form)...)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/cmd/tierq/internal/auditread"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -20,7 +21,7 @@ import (
 // maxActs bounds the memory of the table.
 const maxActs = 100_000
 
-func trailCommand(a *app) *cobra.Command {
+func trailCommand(a *cli.App) *cobra.Command {
 	var q auditread.Query
 	var since string
 	var limit int
@@ -38,12 +39,12 @@ func trailCommand(a *app) *cobra.Command {
 			"SKIPPED counts earlier denied calls that have no record of their own. --json adds each operation's\n" +
 			"request and result.",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			q.Tenant = a.tenant
-			q.SinceUnixMs, err = parsePast("since", since)
+			q.Tenant = a.Tenant
+			q.SinceUnixMs, err = cli.ParsePast("since", since)
 			if err = cmp.Or(err, checkTrailFlags(cmd, q, limit)); err != nil {
 				return err
 			}
-			return a.printTrail(cmd.Context(), q, limit)
+			return printAuditLog(cmd.Context(), a, q, limit)
 		},
 	}
 	fs := c.Flags()
@@ -63,36 +64,36 @@ var callName = regexp.MustCompile(`^[A-Za-z:]{0,64}$`)
 func checkTrailFlags(c *cobra.Command, q auditread.Query, limit int) error {
 	for _, name := range [...]string{"queue", "call", "caller", "since"} {
 		if flag := c.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
-			return usagef("--%s is empty: give a value, or leave the flag out", name)
+			return cli.Usagef("--%s is empty: give a value, or leave the flag out", name)
 		}
 	}
 	switch {
 	case limit < 1 || limit > maxActs:
-		return usagef("--limit must be 1 to %d", maxActs)
+		return cli.Usagef("--limit must be 1 to %d", maxActs)
 	case !callName.MatchString(q.Call):
-		return usagef("--call %.80q: give the name of a call or its beginning, such as PurgeQueue or Purge", q.Call)
+		return cli.Usagef("--call %.80q: give the name of a call or its beginning, such as PurgeQueue or Purge", q.Call)
 	case q.Queue != "":
-		return checkName("queue", q.Queue)
+		return cli.CheckName("queue", q.Queue)
 	}
 	return nil
 }
 
-// findTrail asks without --tenant, which is only a filter here.
-func (a *app) findTrail(ctx context.Context) (trail *tierqv1.Trail, err error) {
-	if _, err := a.options(); err != nil { // The copies of a then share the token, whose file may be a pipe.
+// findAuditLog asks without --tenant, which is only a filter here.
+func findAuditLog(ctx context.Context, a *cli.App) (trail *tierqv1.Trail, err error) {
+	if _, err := a.ClientOptions(); err != nil { // The copies of a then share the token, whose file may be a pipe.
 		return nil, err
 	}
-	err = a.as("").withClient(ctx, func(ctx context.Context, c *client.Client) error {
+	err = a.ForTenant("").WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		res, err := c.Overview(ctx, &tierqv1.OverviewRequest{})
 		if trail = res.GetTrail(); trail != nil || err != nil {
 			return err
 		}
 		if slices.Contains(res.Caller.GetRoles(), "operator") {
-			return checkFailedf("host %d has no audit log: add `trail: {tenant: ops, queue: trail}` to "+
+			return cli.CheckFailedf("host %d has no audit log: add `trail: {tenant: ops, queue: trail}` to "+
 				"the configuration of each full host, and restart the hosts one by one", res.Host)
 		}
-		return checkFailed("this token may not read the audit log, or the host has none: use an operator's token, or " +
-			"a token that may consume the audit log's queue")
+		return cli.CheckFailed("this token may not read the audit log, or the host has none: use an operator's " +
+			"token, or a token that may consume the audit log's queue")
 	})
 	return trail, err
 }
@@ -109,19 +110,19 @@ func trailEnd(ctx context.Context, c *client.Client, trail *tierqv1.Trail) (uint
 	if err == nil && !slices.ContainsFunc(tenants, func(t *tierqv1.Tenant) bool { return t.Name == trail.Tenant }) {
 		fix = advice.Command("tierq tenant create %s", trail.Tenant) + " and " + fix
 	}
-	return 0, checkFailedf("the audit log's queue %s/%s does not exist, so no operation is stored: create "+
+	return 0, cli.CheckFailedf("the audit log's queue %s/%s does not exist, so no operation is stored: create "+
 		"it with %s",
 		trail.Tenant, trail.Queue, fix)
 }
 
-func (a *app) printTrail(ctx context.Context, q auditread.Query, limit int) error {
-	trail, err := a.findTrail(ctx)
+func printAuditLog(ctx context.Context, a *cli.App, q auditread.Query, limit int) error {
+	trail, err := findAuditLog(ctx, a)
 	if err != nil {
 		return err
 	}
 	var r *auditread.Reader
 	var older bool
-	err = a.as(trail.Tenant).inSteps(ctx,
+	err = a.ForTenant(trail.Tenant).RunSteps(ctx,
 		func(ctx context.Context, c *client.Client) (_ bool, _ float64, _ string, err error) {
 			if r == nil {
 				last, err := trailEnd(ctx, c, trail)
@@ -139,30 +140,30 @@ func (a *app) printTrail(ctx context.Context, q auditread.Query, limit int) erro
 	shown := r.Acts[:min(limit, len(r.Acts))]
 	slices.Reverse(shown)
 	if older || len(r.Acts) > limit {
-		return a.printPart(actsTable(shown),
+		return a.PrintTruncated(actsTable(shown),
 			"the list is truncated to the newest %d: raise --limit, or add a filter", limit)
 	}
 	if len(shown) == 0 && q.Call != "" {
-		defer a.complain("no operation matches: write --call as in the column CALL, such as PurgeQueue")
+		defer a.Note("no operation matches: write --call as in the column CALL, such as PurgeQueue")
 	}
-	return a.print(actsTable(shown))
+	return a.Print(actsTable(shown))
 }
 
-func actsTable(list []api.TrailRecord) *table {
-	t := newTable("TIME", "CALLER", "TOKEN_ID", "CALL", "TENANT", "QUEUE", "OUTCOME", "CODE", "HOST", "REMOTE")
+func actsTable(list []api.TrailRecord) *cli.Table {
+	t := cli.NewTable("TIME", "CALLER", "TOKEN_ID", "CALL", "TENANT", "QUEUE", "OUTCOME", "CODE", "HOST", "REMOTE")
 	for _, r := range list {
 		var token any
 		if r.Caller.TokenID != 0 {
 			token = r.Caller.TokenID
 		}
-		t.add(r.Time, auditread.CallerName(r.Caller), token, r.Call, r.Tenant, r.Queue, actOutcome(r), r.Code, r.Host,
-			r.Remote)
-		t.also("id", r.ID)
-		t.also("issuer", r.Caller.Issuer)
-		t.also("request", r.Request)
-		t.also("result", r.Result)
+		t.AddRow(r.Time, auditread.CallerName(r.Caller), token, r.Call, r.Tenant, r.Queue, actOutcome(r), r.Code,
+			r.Host, r.Remote)
+		t.AddJSONField("id", r.ID)
+		t.AddJSONField("issuer", r.Caller.Issuer)
+		t.AddJSONField("request", r.Request)
+		t.AddJSONField("result", r.Result)
 	}
-	addIfUsed(t, "SKIPPED", list, func(r api.TrailRecord) uint64 { return r.Skipped })
+	cli.AddColumnIfUsed(t, "SKIPPED", list, func(r api.TrailRecord) uint64 { return r.Skipped })
 	return t
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -29,7 +30,7 @@ type benchFlags struct {
 	progress  bool
 }
 
-func benchCommand(a *app) *cobra.Command {
+func benchCommand(a *cli.App) *cobra.Command {
 	f := benchFlags{sizes: []int{256, 1024}, inFlight: []int{1, 1024}, queues: 1}
 	c := &cobra.Command{
 		Use:   "bench",
@@ -44,7 +45,7 @@ func benchCommand(a *app) *cobra.Command {
 			if err := f.check(); err != nil {
 				return err
 			}
-			return a.bench(cmd.Context(), f)
+			return runBench(cmd.Context(), a, f)
 		},
 	}
 	fs := c.Flags()
@@ -62,30 +63,30 @@ func benchCommand(a *app) *cobra.Command {
 
 func (f *benchFlags) check() error {
 	if f.duration <= 0 || f.duration > 10*time.Minute {
-		return usagef("--duration %s: must be above 0 and at most 10m", f.duration)
+		return cli.Usagef("--duration %s: must be above 0 and at most 10m", f.duration)
 	}
 	for _, n := range f.sizes {
 		if n < 0 || n > 1<<20 {
-			return usagef("--size %d: must be 0 to %d", n, 1<<20)
+			return cli.Usagef("--size %d: must be 0 to %d", n, 1<<20)
 		}
 	}
 	for _, n := range f.inFlight {
 		if n < 1 || n > 8192 {
-			return usagef("--in-flight %d: must be 1 to 8192", n)
+			return cli.Usagef("--in-flight %d: must be 1 to 8192", n)
 		}
 	}
 	if f.queues < 1 || f.queues > 1000 {
-		return usagef("--queues %d: must be 1 to 1000", f.queues)
+		return cli.Usagef("--queues %d: must be 1 to 1000", f.queues)
 	}
 	if len(f.sizes) == 0 || len(f.inFlight) == 0 {
-		return usagef("--size and --in-flight need a value each")
+		return cli.Usagef("--size and --in-flight need a value each")
 	}
 	return nil
 }
 
 // bench is one run of the command.
 type bench struct {
-	a      *app
+	a      *cli.App
 	f      benchFlags
 	queues []string
 	sync   time.Duration // P50
@@ -95,43 +96,44 @@ type bench struct {
 	what        atomic.Value
 }
 
-func (a *app) bench(ctx context.Context, f benchFlags) error {
+func runBench(ctx context.Context, a *cli.App, f benchFlags) error {
 	b := &bench{a: a, f: f}
 	b.total.Store(int64(len(f.sizes)*len(f.inFlight)) * 2 * f.duration.Milliseconds())
 	b.what.Store("fdatasync")
-	t := newTable("BYTES", "IN_FLIGHT", "QUEUES", "PER_SECOND", "P50_US", "P99_US", "FDATASYNC_P50_US", "X_SYNC", "PROPOSE_PER_SECOND", "PROPOSE_P50_US", "OF_PROPOSE", "MESSAGES")
-	err := a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
+	t := cli.NewTable("BYTES", "IN_FLIGHT", "QUEUES", "PER_SECOND", "P50_US", "P99_US", "FDATASYNC_P50_US", "X_SYNC",
+		"PROPOSE_PER_SECOND", "PROPOSE_P50_US", "OF_PROPOSE", "MESSAGES")
+	err := a.WithFailFastClient(ctx, func(ctx context.Context, c *client.Client) error {
 		defer b.cleanUp(ctx, c)
 		for range f.queues {
 			name := fmt.Sprintf("bench-%08x", rand.Uint32())
 			_, err := c.CreateQueue(ctx,
 				&tierqv1.CreateQueueRequest{Name: name, Replicas: f.replicas, Witnesses: f.witnesses})
-			if err == nil || isCancelled(ctx) { // A cancelled create may have taken effect.
+			if err == nil || cli.IsCancelled(ctx) { // A cancelled create may have taken effect.
 				b.queues = append(b.queues, name)
 			}
 			if err != nil {
 				return err
 			}
 		}
-		stop := startProgress(a.screen, f.progress, b.line)
+		stop := cli.StartProgress(a.Screen, f.progress, b.line)
 		defer stop()
 		return b.runAll(ctx, c, t)
 	})
-	if err != nil && (len(t.rows) == 0 || !isCancelled(ctx)) {
-		return ifCancelled(err, "no run had finished")
+	if err != nil && (len(t.Rows) == 0 || !cli.IsCancelled(ctx)) {
+		return cli.OnCancel(err, "no run had finished")
 	}
 	runs := len(f.sizes) * len(f.inFlight)
-	return errors.Join(a.print(t), ifCancelled(err, "%d of %d runs had finished", len(t.rows), runs))
+	return errors.Join(a.Print(t), cli.OnCancel(err, "%d of %d runs had finished", len(t.Rows), runs))
 }
 
 func (b *bench) cleanUp(ctx context.Context, c *client.Client) {
 	ctx = context.WithoutCancel(ctx)
 	for _, q := range b.queues {
-		within, cancel := context.WithTimeout(ctx, b.a.tryFor(10*time.Second))
+		within, cancel := context.WithTimeout(ctx, b.a.TimeoutOr(10*time.Second))
 		err := c.DeleteQueue(within, q)
 		cancel()
 		if err != nil && !code.Is(err, code.UnknownQueue) {
-			b.a.complain(fmt.Sprintf("the temporary queue was not deleted: delete it with `tierq queue delete %s`: "+
+			b.a.Note(fmt.Sprintf("the temporary queue was not deleted: delete it with `tierq queue delete %s`: "+
 				"%v", q, err))
 		}
 	}
@@ -141,7 +143,7 @@ func (b *bench) line() (int64, int64, string) {
 	return b.done.Load(), b.total.Load(), b.what.Load().(string)
 }
 
-func (b *bench) runAll(ctx context.Context, c *client.Client, t *table) error {
+func (b *bench) runAll(ctx context.Context, c *client.Client, t *cli.Table) error {
 	var err error
 	if b.sync, err = measureSync(b.f.dir, min(b.f.duration, 2*time.Second)); err != nil {
 		return err
@@ -160,8 +162,9 @@ func (b *bench) runAll(ctx context.Context, c *client.Client, t *table) error {
 			}
 			b.done.Add(b.f.duration.Milliseconds())
 			rate, loop := perSecond(int64(r.n), r.took), perSecond(int64(p.Messages), time.Duration(p.ElapsedUs)*time.Microsecond)
-			t.add(size, n, b.f.queues, round(rate), r.p50.Microseconds(), r.p99.Microseconds(), b.sync.Microseconds(), round(ratio(float64(r.p50), float64(b.sync))),
-				round(loop), p.P50Us, round(ratio(rate, loop)), r.n)
+			t.AddRow(size, n, b.f.queues, cli.TwoDecimals(rate), r.p50.Microseconds(), r.p99.Microseconds(),
+				b.sync.Microseconds(), cli.TwoDecimals(ratio(float64(r.p50), float64(b.sync))),
+				cli.TwoDecimals(loop), p.P50Us, cli.TwoDecimals(ratio(rate, loop)), r.n)
 		}
 	}
 	return nil
@@ -209,17 +212,17 @@ type benchRun struct {
 
 // publish keeps inFlight messages in flight for the duration: the client's buffer is that large, and blocks.
 func (b *bench) publish(ctx context.Context, size, inFlight int) (benchRun, error) {
-	o, err := b.a.options()
+	o, err := b.a.ClientOptions()
 	if err != nil {
 		return benchRun{}, err
 	}
-	o.Unordered, o.MaxBufferedMessages, o.PublishTimeout = b.f.unordered, inFlight, b.a.tryFor(10*time.Second)
+	o.Unordered, o.MaxBufferedMessages, o.PublishTimeout = b.f.unordered, inFlight, b.a.TimeoutOr(10*time.Second)
 	body := make([]byte, size)
 	for i := range body {
 		body[i] = byte(rand.Uint32())
 	}
 	var r benchRun
-	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	err = cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
 		for _, q := range b.queues {
 			if _, err := c.Publish(ctx, q, client.Message{Body: body}); err != nil {
 				return err // also finds the leader
@@ -311,6 +314,6 @@ func measureSync(dir string, d time.Duration) (time.Duration, error) {
 }
 
 // benchCommands returns the top-level command bench.
-func benchCommands(a *app) []*cobra.Command {
+func benchCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{benchCommand(a)}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
@@ -154,7 +155,7 @@ var withoutCalls = []string{
 
 func TestEveryCommandHasACancelRow(t *testing.T) {
 	rows := slices.Concat(cancelRows, slowCancelRows)
-	eachCommand((&app{}).rootCommand(), func(c *cobra.Command) {
+	eachCommand(rootCommand(&cli.App{}), func(c *cobra.Command) {
 		path := strings.TrimPrefix(c.CommandPath(), "tierq ") + " "
 		local := slices.ContainsFunc(withoutCalls, func(s string) bool { return strings.HasPrefix(path, s+" ") })
 		listed := slices.ContainsFunc(rows, func(r cancelRow) bool { return strings.HasPrefix(r.line+" ", path) })

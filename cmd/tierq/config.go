@@ -7,15 +7,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/yamlfile"
 )
 
-func configCommand(a *app) *cobra.Command {
-	return parent("config", "check a host's configuration file", configCheck(a))
+func configCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("config", "check a host's configuration file", configCheck(a))
 }
 
-func configCheck(a *app) *cobra.Command {
+func configCheck(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check FILE",
 		Short: "check a host's configuration file, and show its data directory and addresses",
@@ -27,13 +29,13 @@ func configCheck(a *app) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			cfg, findings, err := node.CheckConfig(args[0])
 			if err != nil {
-				return usagef("%v", err)
+				return cli.Usagef("%v", err)
 			}
-			if err := a.printConfig(settingsOf(cfg), findingsOf(findings)); err != nil {
+			if err := printConfig(a, settingsOf(cfg), findingsOf(findings)); err != nil {
 				return err
 			}
 			if len(findings) > 0 {
-				return checkFailedf("%s has %d problem(s); the first: %v",
+				return cli.CheckFailedf("%s has %d problem(s); the first: %v",
 					args[0], len(findings), findings[0])
 			}
 			return nil
@@ -42,8 +44,8 @@ func configCheck(a *app) *cobra.Command {
 }
 
 // settingsOf lists what a host would use; nothing for a file that is not valid.
-func settingsOf(c *node.Config) *table {
-	t := newTable("KEY", "VALUE")
+func settingsOf(c *node.Config) *cli.Table {
+	t := cli.NewTable("KEY", "VALUE")
 	if c == nil {
 		return t
 	}
@@ -52,7 +54,7 @@ func settingsOf(c *node.Config) *table {
 	if err != nil {
 		data = c.Data
 	}
-	t.rows = [][]any{
+	t.Rows = [][]any{
 		{"host", c.Host}, {"role", self.Role}, {"domain", self.Domain}, {"data", data},
 		{"api", self.API}, {"raft", self.Raft}, {"peer", self.Peer},
 		{"listen.api", bound.API}, {"listen.raft", bound.Raft}, {"listen.peer", bound.Peer}, {"admin", c.Admin},
@@ -61,38 +63,38 @@ func settingsOf(c *node.Config) *table {
 	return t
 }
 
-func findingsOf(findings []yamlfile.Finding) *table {
-	t := newTable("LEVEL", "LINE", "PROBLEM")
+func findingsOf(findings []yamlfile.Finding) *cli.Table {
+	t := cli.NewTable("LEVEL", "LINE", "PROBLEM")
 	for _, f := range findings {
 		level := "warning"
 		if f.Kind == yamlfile.Wrong {
 			level = "error"
 		}
-		t.add(level, f.Line, f.Text)
+		t.AddRow(level, f.Line, f.Text)
 	}
 	return t
 }
 
-func (a *app) printConfig(settings, problems *table) error {
-	if a.json {
+func printConfig(a *cli.App, settings, problems *cli.Table) error {
+	if a.JSON {
 		values := map[string]any{}
-		for _, row := range settings.rows {
+		for _, row := range settings.Rows {
 			values[row[0].(string)] = row[1]
 		}
-		list, err := problems.array()
+		list, err := problems.JSONArray()
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(jsonWriter(a.out)).Encode(
-			map[string]any{"ok": len(problems.rows) == 0, "settings": values, "problems": list})
+		return json.NewEncoder(cli.JSONWriter(a.Out)).Encode(
+			map[string]any{"ok": len(problems.Rows) == 0, "settings": values, "problems": list})
 	}
 	gap := ""
-	for _, t := range []*table{settings, problems} {
-		if len(t.rows) == 0 {
+	for _, t := range []*cli.Table{settings, problems} {
+		if len(t.Rows) == 0 {
 			continue
 		}
-		fmt.Fprint(a.out, gap)
-		if err := t.writeText(a.out); err != nil {
+		fmt.Fprint(a.Out, gap)
+		if err := t.WriteText(a.Out); err != nil {
 			return err
 		}
 		gap = "\n"

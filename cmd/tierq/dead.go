@@ -11,66 +11,69 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func deadCommand(a *app) *cobra.Command {
-	return parent("dead", "list, redrive and purge dead letters", deadList(a), deadRedrive(a), deadStatus(a),
+func deadCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("dead", "list, redrive and purge dead letters", deadList(a), deadRedrive(a), deadStatus(a),
 		deadCancel(a), deadPurge(a))
 }
 
 const movedUsage = "select the dead letters that were moved to the group's dead-letter queue (DLQ), instead of those " +
 	"in the group"
 
-func deadList(a *app) *cobra.Command {
+func deadList(a *cli.App) *cobra.Command {
 	var group string
 	var from uint64
 	var limit uint32
-	var at cursor
+	var at cli.Cursor
 	var which deadFilter
-	var in partitionFlag
+	var in cli.PartitionFlag
 	var moved bool
 	c := &cobra.Command{
 		Use:   "list QUEUE [GROUP]",
 		Short: "list a group's dead letters; --json includes their bodies",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], group); err != nil {
+			if err := cli.CheckQueueAndGroup(args[0], group); err != nil {
 				return err
 			}
 			if limit < 1 {
-				return usagef("--limit %d: must be at least 1", limit)
+				return cli.Usagef("--limit %d: must be at least 1", limit)
 			}
 			cursorIn := in
 			if moved = moved || which.dead.String() != ""; moved {
-				cursorIn = partitionFlag{} // The cursor is a place in the dead-letter queue.
+				cursorIn = cli.PartitionFlag{} // The cursor is a place in the dead-letter queue.
 			}
-			if err := cmp.Or(which.check(), at.check(cursorIn, false)); err != nil {
+			if err := cmp.Or(which.check(), at.Check(cursorIn, false)); err != nil {
 				return err
 			}
 			others := &tierqv1.ListMovedLettersRequest{
-				Queue: args[0], Group: group, Letters: which.letters(in, nil), FromPartition: at.partition,
-				FromAddress: at.address,
+				Queue: args[0], Group: group, Letters: which.letters(in, nil), FromPartition: at.Partition,
+				FromAddress: at.Address,
 			}
 			if moved && from > 0 {
-				return usagef("--moved cannot be combined with --from: continue with --cursor")
+				return cli.Usagef("--moved cannot be combined with --from: continue with --cursor")
 			}
 			if moved {
 				others.Limit = limit
-				return a.failingFast(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-					return a.listMoved(ctx, c, others)
+				return a.WithFailFastClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+					return listMoved(ctx, a, c, others)
 				})
 			}
 			req := &tierqv1.ListDeadLettersRequest{
-				Queue: args[0], Partition: in.given, Group: group, ReasonPrefix: which.reason, OlderThanMs: which.ms(),
-				FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
+				Queue: args[0], Partition: in.Number, Group: group, ReasonPrefix: which.reason, OlderThanMs: which.ms(),
+				FromPartition: at.Partition, FromAddress: cmp.Or(at.Address, from),
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				err := a.listDead(ctx, c, req, limit)
-				if err == nil && at.address == 0 {
-					a.noteMoved(ctx, c, &which, others)
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				err := listDead(ctx, a, c, req, limit)
+				if err == nil && at.Address == 0 {
+					noteMoved(ctx, a, c, &which, others)
 				}
 				return err
 			})
@@ -80,9 +83,9 @@ func deadList(a *app) *cobra.Command {
 	c.Flags().Uint64Var(&from, "from", 0, "start at this address (offset)")
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of dead letters to list")
 	c.Flags().BoolVar(&moved, "moved", false, movedUsage)
-	in.add(c, "all partitions in turn")
+	in.Register(c, "all partitions in turn")
 	which.add(c)
-	at.add(c)
+	at.Register(c)
 	return c
 }
 
@@ -102,15 +105,17 @@ func (f *deadFilter) add(c *cobra.Command) {
 
 func (f *deadFilter) check() error {
 	if f.older < 0 || len(f.reason) > 255 {
-		return usagef("--older cannot be negative, and --reason is at most 255 bytes")
+		return cli.Usagef("--older cannot be negative, and --reason is at most 255 bytes")
 	}
 	return nil
 }
 
 func (f *deadFilter) ms() uint64 { return uint64(f.older.Milliseconds()) }
 
-func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListDeadLettersRequest, limit uint32) error {
-	rows, next, err := readPages(limit, func(n uint32) ([]*tierqv1.DeadLetter, bool, error) {
+func listDead(
+	ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ListDeadLettersRequest, limit uint32,
+) error {
+	rows, next, err := cli.ReadPages(limit, func(n uint32) ([]*tierqv1.DeadLetter, bool, error) {
 		req.Limit = n
 		res, err := c.FindDeadLetters(ctx, req)
 		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
@@ -119,45 +124,38 @@ func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListD
 	if err != nil {
 		return err
 	}
-	t := a.deadTable(rows)
+	t := deadTable(a, rows)
 	if next != nil {
-		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
+		return a.PrintPage(t, cli.Cursor{Partition: next.Partition, Address: next.Address})
 	}
-	return a.print(t)
+	return a.Print(t)
 }
 
-func (a *app) deadTable(rows []*tierqv1.DeadLetter) *table {
-	t := newTable("ADDRESS", "ATTEMPTS", "REASON", "FIRST_FAILURE", "DEAD", "BYTES", "EXPORT", "EXPORT_NUMBER")
-	if a.json {
-		t.columns = append(t.columns, "BODY", "BODY_BASE64")
+func deadTable(a *cli.App, rows []*tierqv1.DeadLetter) *cli.Table {
+	t := cli.NewTable("ADDRESS", "ATTEMPTS", "REASON", "FIRST_FAILURE", "DEAD", "BYTES", "EXPORT", "EXPORT_NUMBER")
+	if a.JSON {
+		t.Columns = append(t.Columns, "BODY", "BODY_BASE64")
 	}
-	t.columns = append(t.columns, "PARTITION")
+	t.Columns = append(t.Columns, "PARTITION")
 	for _, d := range rows {
-		t.rows = append(t.rows, append(deadRow(d, a.json), d.Partition))
+		t.Rows = append(t.Rows, append(deadRow(d, a.JSON), d.Partition))
 		if len(d.Key) > 0 && utf8.Valid(d.Key) {
-			t.also("key", string(d.Key))
+			t.AddJSONField("key", string(d.Key))
 		}
-		alsoBinaryKey(t, d.Key)
-		alsoHeaders(t, d.Headers)
+		view.AddBinaryKey(t, d.Key)
+		view.AddHeaders(t, d.Headers)
 	}
-	addIfUsed(t, "PRIORITY", rows, (*tierqv1.DeadLetter).GetPriority)
+	cli.AddColumnIfUsed(t, "PRIORITY", rows, (*tierqv1.DeadLetter).GetPriority)
 	return t
 }
 
 func deadRow(d *tierqv1.DeadLetter, body bool) []any {
-	row := []any{d.Address, d.Attempts, d.Reason, stamp(d.FirstFailureUnixMs), stamp(d.DeadUnixMs), len(d.Body), d.ExportState, d.ExportNumber}
+	row := []any{d.Address, d.Attempts, d.Reason, cli.Timestamp(d.FirstFailureUnixMs), cli.Timestamp(d.DeadUnixMs),
+		len(d.Body), d.ExportState, d.ExportNumber}
 	if body {
-		row = append(row, bodyCells(d.Body)...)
+		row = append(row, view.BodyCells(d.Body)...)
 	}
 	return row
-}
-
-// stamp is a time of the fleet's; none is the zero time.
-func stamp(ms uint64) time.Time {
-	if ms == 0 {
-		return time.Time{}
-	}
-	return time.UnixMilli(int64(ms)).UTC()
 }
 
 const deadSelectionHelp = "Select dead letters by address, with --reason or --older, or with --all."
@@ -165,7 +163,7 @@ const deadSelectionHelp = "Select dead letters by address, with --reason or --ol
 // deadSelection is what redrive and purge have in common.
 type deadSelection struct {
 	deadFilter
-	in          partitionFlag
+	in          cli.PartitionFlag
 	group       string
 	all, dryRun bool
 	from, limit uint64
@@ -179,13 +177,13 @@ func (f *deadSelection) add(c *cobra.Command) {
 	fs.Uint64Var(&f.from, "from", 0, "start at this address (offset)")
 	fs.Uint64Var(&f.limit, "limit", 0, "maximum number of dead letters (default: no limit)")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "count the matching messages, and change nothing")
-	f.in.add(c, "all; required with addresses or --from if the queue has several partitions")
+	f.in.Register(c, "all; required with addresses or --from if the queue has several partitions")
 	f.deadFilter.add(c)
 }
 
 // args reads QUEUE [ADDRESS...] and demands addresses, a filter, or --all, so that a slip does not hit everything.
 func (f *deadSelection) args(args []string) ([]uint64, error) {
-	if err := checkNames(args[0], f.group); err != nil {
+	if err := cli.CheckQueueAndGroup(args[0], f.group); err != nil {
 		return nil, err
 	}
 	if err := f.check(); err != nil {
@@ -194,15 +192,15 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	filtered := f.reason != "" || f.older > 0
 	switch {
 	case len(args) == 1 && !f.all && !filtered:
-		return nil, usagef("name addresses, or give --all, --reason or --older")
+		return nil, cli.Usagef("name addresses, or give --all, --reason or --older")
 	case len(args) > 1 && (f.all || filtered || f.from > 0):
-		return nil, usagef("addresses cannot be combined with --all, --reason, --older or --from")
+		return nil, cli.Usagef("addresses cannot be combined with --all, --reason, --older or --from")
 	}
 	var addresses []uint64
 	for _, s := range args[1:] {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil || n == 0 {
-			return nil, usagef("address %q: must be a number from 1, see %s",
+			return nil, cli.Usagef("address %q: must be a number from 1, see %s",
 				s, advice.Command("tierq dead list %s --group %s", args[0], cmp.Or(f.group, queue.DefaultGroup)))
 		}
 		addresses = append(addresses, n)
@@ -210,9 +208,11 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	return addresses, nil
 }
 
-// rounds repeats a call about dead letters until it says that nothing is left, each with the time of a call of its own.
+// repeatUntilDone repeats a call about dead letters until it says that nothing is left, each with the time of a call of its own.
 // A round that fails names where to go on.
-func (a *app) rounds(f *deadSelection, round func(from, limit uint64) (done, next uint64, err error)) error {
+func repeatUntilDone(
+	a *cli.App, f *deadSelection, round func(from, limit uint64) (done, next uint64, err error),
+) error {
 	for from, left := f.from, f.limit; ; {
 		done, next, err := round(from, left)
 		switch {
@@ -222,7 +222,7 @@ func (a *app) rounds(f *deadSelection, round func(from, limit uint64) (done, nex
 				where = " --partition " + strconv.FormatUint(uint64(f.next), 10) + ", and then with the later " +
 					"partitions"
 			}
-			a.complain("the command did not finish: continue with --from " + strconv.FormatUint(from, 10) + where)
+			a.Note("the command did not finish: continue with --from " + strconv.FormatUint(from, 10) + where)
 			return err
 		case err != nil || next == 0 || f.limit > 0 && done >= left:
 			return err
@@ -249,7 +249,7 @@ func unless(addresses []uint64, from uint64) uint64 {
 	return from
 }
 
-func deadPurge(a *app) *cobra.Command {
+func deadPurge(a *cli.App) *cobra.Command {
 	var f deadSelection
 	var moved bool
 	c := &cobra.Command{
@@ -263,10 +263,10 @@ func deadPurge(a *app) *cobra.Command {
 				return err
 			}
 			if moved = moved || f.dead.String() != ""; moved && f.from > 0 {
-				return usagef("--moved cannot be combined with --from")
+				return cli.Usagef("--moved cannot be combined with --from")
 			}
 			purge := func(ctx context.Context, c *client.Client) (uint64, error) {
-				return a.purgeInGroup(ctx, c, &f, args[0], addresses)
+				return purgeInGroup(ctx, a, c, &f, args[0], addresses)
 			}
 			if moved {
 				purge = func(ctx context.Context, c *client.Client) (uint64, error) {
@@ -274,18 +274,18 @@ func deadPurge(a *app) *cobra.Command {
 				}
 			}
 			var n uint64
-			err = a.failingFast(cmd.Context(), func(ctx context.Context, c *client.Client) (err error) {
+			err = a.WithFailFastClient(cmd.Context(), func(ctx context.Context, c *client.Client) (err error) {
 				n, err = purge(ctx, c)
 				return err
 			})
-			t := newTable("PURGED")
+			t := cli.NewTable("PURGED")
 			if f.dryRun {
-				t = newTable("MATCHED")
+				t = cli.NewTable("MATCHED")
 			}
-			if t.add(n); err != nil && n == 0 {
+			if t.AddRow(n); err != nil && n == 0 {
 				return err
 			}
-			return errors.Join(a.printOne(t), err)
+			return errors.Join(a.PrintOne(t), err)
 		},
 	}
 	f.add(c)
@@ -294,11 +294,12 @@ func deadPurge(a *app) *cobra.Command {
 }
 
 // purgeInGroup removes or counts the selected letters in the group itself. The number also holds after an error.
-func (a *app) purgeInGroup(ctx context.Context, c *client.Client, f *deadSelection, name string,
+func purgeInGroup(ctx context.Context, a *cli.App, c *client.Client, f *deadSelection, name string,
 	addresses []uint64) (n uint64, err error) {
-	err = a.rounds(f, func(from, limit uint64) (uint64, uint64, error) {
+	err = repeatUntilDone(a, f, func(from, limit uint64) (uint64, uint64, error) {
 		res, err := c.PurgeSelected(ctx, &tierqv1.PurgeDeadLettersRequest{
-			Queue: name, Partition: f.in.given, FromPartition: f.next, Group: f.group, Addresses: rest(addresses, from),
+			Queue: name, Partition: f.in.Number, FromPartition: f.next, Group: f.group,
+			Addresses:    rest(addresses, from),
 			ReasonPrefix: f.reason, OlderThanMs: f.ms(), FromAddress: unless(addresses, from), Limit: limit,
 			DryRun: f.dryRun,
 		})

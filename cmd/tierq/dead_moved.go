@@ -4,17 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
-
-// movedNoteTimeout bounds what a list spends on its note about moved letters.
-const movedNoteTimeout = 3 * time.Second
 
 // givenName is a flag's text, which may be empty.
 type givenName struct{ given *string }
@@ -27,15 +24,15 @@ func (n *givenName) Set(name string) error {
 	if n.given = &name; name == "" {
 		return nil
 	}
-	return checkName("queue", name)
+	return cli.CheckName("queue", name)
 }
 
 // Type implements pflag.Value.
 func (n *givenName) Type() string { return "string" }
 
-func (f *deadFilter) letters(in partitionFlag, addresses []uint64) *tierqv1.LetterSelection {
+func (f *deadFilter) letters(in cli.PartitionFlag, addresses []uint64) *tierqv1.LetterSelection {
 	return &tierqv1.LetterSelection{
-		Partition: in.given, Addresses: addresses, ReasonPrefix: f.reason, OlderThanMs: f.ms(),
+		Partition: in.Number, Addresses: addresses, ReasonPrefix: f.reason, OlderThanMs: f.ms(),
 		DeadLetterQueue: f.dead.given,
 	}
 }
@@ -55,10 +52,10 @@ func (f *deadFilter) deadLetterQueue(ctx context.Context, c *client.Client, name
 }
 
 // listMoved prints the letters that lie in the dead-letter queue.
-func (a *app) listMoved(ctx context.Context, c *client.Client, req *tierqv1.ListMovedLettersRequest) error {
+func listMoved(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ListMovedLettersRequest) error {
 	var rows []*tierqv1.DeadLetter
 	for limit, more := req.Limit, true; more && uint32(len(rows)) < limit; more = req.FromAddress != 0 {
-		req.Limit = min(limit-uint32(len(rows)), maxPage)
+		req.Limit = min(limit-uint32(len(rows)), cli.MaxPage)
 		res, err := c.ListMovedLetters(ctx, req)
 		if err != nil {
 			return err
@@ -67,14 +64,14 @@ func (a *app) listMoved(ctx context.Context, c *client.Client, req *tierqv1.List
 		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
 	}
 	if req.FromAddress != 0 {
-		return a.printCut(a.deadTable(rows), cursor{partition: req.FromPartition, address: req.FromAddress})
+		return a.PrintPage(deadTable(a, rows), cli.Cursor{Partition: req.FromPartition, Address: req.FromAddress})
 	}
-	return a.print(a.deadTable(rows))
+	return a.Print(deadTable(a, rows))
 }
 
 // noteMoved says on stderr that a list has left out the letters in the dead-letter queue.
-func (a *app) noteMoved(ctx context.Context, c *client.Client, f *deadFilter, req *tierqv1.ListMovedLettersRequest) {
-	ctx, cancel := context.WithTimeout(ctx, movedNoteTimeout)
+func noteMoved(ctx context.Context, a *cli.App, c *client.Client, f *deadFilter, req *tierqv1.ListMovedLettersRequest) {
+	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
 	defer cancel()
 	dead := f.deadLetterQueue(ctx, c, req.Queue, req.Group)
 	if dead == "" {
@@ -84,10 +81,10 @@ func (a *app) noteMoved(ctx context.Context, c *client.Client, f *deadFilter, re
 	res, err := c.ListMovedLetters(ctx, req)
 	some := fmt.Sprintf("%d more of the group's dead letters are", res.GetMatched())
 	switch {
-	case isCancelled(ctx), err == nil && res.GetMatched() == 0 && res.GetNextAddress() == 0:
+	case cli.IsCancelled(ctx), err == nil && res.GetMatched() == 0 && res.GetNextAddress() == 0:
 		return
 	case code.Is(err, code.NotPermitted):
-		a.complain("the messages in the dead-letter queue " + dead + " are left out: reading them requires the role " +
+		a.Note("the messages in the dead-letter queue " + dead + " are left out: reading them requires the role " +
 			"consume on that queue")
 		return
 	case res.GetMatched() == 0:
@@ -97,7 +94,7 @@ func (a *app) noteMoved(ctx context.Context, c *client.Client, f *deadFilter, re
 	case res.GetMatched() == 1:
 		some = "1 more of the group's dead letters is"
 	}
-	a.complain(fmt.Sprintf("%s in the dead-letter queue %s: %s shows them, and a redrive includes them", some, dead,
+	a.Note(fmt.Sprintf("%s in the dead-letter queue %s: %s shows them, and a redrive includes them", some, dead,
 		advice.Command("tierq dead list %s --group %s --moved", req.Queue, cmp.Or(req.Group, queue.DefaultGroup))))
 }
 

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -20,7 +21,7 @@ import (
 
 // redriving is one run of `dead redrive`.
 type redriving struct {
-	*app
+	app *cli.App
 	deadSelection
 	rate      uint32
 	detach    bool
@@ -28,7 +29,7 @@ type redriving struct {
 	addresses []uint64
 }
 
-func deadRedrive(a *app) *cobra.Command {
+func deadRedrive(a *cli.App) *cobra.Command {
 	r := &redriving{app: a}
 	c := &cobra.Command{
 		Use:   "redrive QUEUE [ADDRESS...]",
@@ -40,10 +41,10 @@ func deadRedrive(a *app) *cobra.Command {
 				return err
 			}
 			if r.queue = args[0]; r.detach && (r.dryRun || r.inGroupOnly()) {
-				return usagef("--detach cannot be combined with --dry-run, --from or more than %d addresses",
+				return cli.Usagef("--detach cannot be combined with --dry-run, --from or more than %d addresses",
 					catalog.MaxRedriveAddresses)
 			}
-			return a.failingFast(cmd.Context(), r.run)
+			return a.WithFailFastClient(cmd.Context(), r.run)
 		},
 	}
 	r.add(c)
@@ -109,9 +110,9 @@ func (r *redriving) run(ctx context.Context, c *client.Client) error {
 	case err != nil:
 		return err
 	case r.detach:
-		return r.printOne(redriveTable(started))
+		return r.app.PrintOne(redriveTable(started))
 	}
-	last, err := r.follow(ctx, c, r.queue, started)
+	last, err := followRedrive(ctx, r.app, c, r.queue, started)
 	if err = cmp.Or(err, outcomeOf(last)); err != nil && last.GetRedriven()+last.GetSkipped() == 0 {
 		return err
 	}
@@ -119,9 +120,9 @@ func (r *redriving) run(ctx context.Context, c *client.Client) error {
 }
 
 func (r *redriving) printCounts(redriven, skipped uint64) error {
-	t := newTable("REDRIVEN", "SKIPPED")
-	t.add(redriven, skipped)
-	return r.printOne(t)
+	t := cli.NewTable("REDRIVEN", "SKIPPED")
+	t.AddRow(redriven, skipped)
+	return r.app.PrintOne(t)
 }
 
 // runHere redrives the letters in the group by calls of this process. refusal is why the fleet does not do so.
@@ -156,7 +157,7 @@ func (r *redriving) leftOut(ctx context.Context, c *client.Client, refusal error
 	if found == 0 {
 		return refusal
 	}
-	r.complain(fmt.Sprintf("the messages in the dead-letter queue %s are left out: %s", dead, code.Of(refusal).Text))
+	r.app.Note(fmt.Sprintf("the messages in the dead-letter queue %s are left out: %s", dead, code.Of(refusal).Text))
 	return nil
 }
 
@@ -164,9 +165,9 @@ func (r *redriving) leftOut(ctx context.Context, c *client.Client, refusal error
 func (r *redriving) inGroup(ctx context.Context, c *client.Client,
 	dryRun bool) (*tierqv1.RedriveDeadLettersResponse, error) {
 	sum, f := &tierqv1.RedriveDeadLettersResponse{}, r.deadSelection
-	err := r.rounds(&f, func(from, limit uint64) (uint64, uint64, error) {
+	err := repeatUntilDone(r.app, &f, func(from, limit uint64) (uint64, uint64, error) {
 		res, err := c.RedriveSelected(ctx, &tierqv1.RedriveDeadLettersRequest{
-			Queue: r.queue, Partition: f.in.given, FromPartition: f.next, Group: f.group,
+			Queue: r.queue, Partition: f.in.Number, FromPartition: f.next, Group: f.group,
 			Addresses: rest(r.addresses, from), FromAddress: unless(r.addresses, from), ReasonPrefix: f.reason,
 			OlderThanMs: f.ms(), Limit: limit, RatePerSecond: r.rate, DryRun: dryRun,
 		})
@@ -196,7 +197,7 @@ func (r *redriving) count(ctx context.Context, c *client.Client) error {
 	if err != nil && matched == 0 {
 		return err
 	}
-	return errors.Join(r.printMatched(matched), err)
+	return errors.Join(printMatched(r.app, matched), err)
 }
 
 // tellOfRoom says if moved letters would wait for room. Their size is taken to be the mean of the dead-letter queue.
@@ -221,14 +222,14 @@ func (r *redriving) tellOfRoom(ctx context.Context, c *client.Client, moved uint
 		room = min(room, free(bytes, q.GetBytes())*float64(dead.Messages)/float64(dead.Bytes))
 	}
 	if room < float64(moved) {
-		r.complain(fmt.Sprintf("queue %s has room for about %d of the %d moved dead letters: the redrive will drop "+
+		r.app.Note(fmt.Sprintf("queue %s has room for about %d of the %d moved dead letters: the redrive will drop "+
 			"nothing, and wait until you consume from the queue or raise its limits",
 			r.queue, uint64(room), moved))
 	}
 }
 
-func (a *app) printMatched(n uint64) error {
-	t := newTable("MATCHED")
-	t.add(n)
-	return a.printOne(t)
+func printMatched(a *cli.App, n uint64) error {
+	t := cli.NewTable("MATCHED")
+	t.AddRow(n)
+	return a.PrintOne(t)
 }

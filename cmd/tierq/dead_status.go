@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -22,23 +23,23 @@ import (
 // The pauses between two looks at a redrive double from the first to the last.
 const firstRedrivePoll, lastRedrivePoll = 10 * time.Millisecond, 500 * time.Millisecond
 
-func deadStatus(a *app) *cobra.Command {
+func deadStatus(a *cli.App) *cobra.Command {
 	var group string
 	var follow bool
 	c := &cobra.Command{
 		Use:   "status QUEUE [ID]",
 		Short: "show the running and recent redrives of a queue",
-		Args:  queueArgs,
+		Args:  cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withRedrives(cmd.Context(), args, group,
+			return withRedrives(cmd.Context(), a, args, group,
 				func(ctx context.Context, c *client.Client, all []*tierqv1.Redrive) (err error) {
 					for i, r := range all {
 						if follow && err == nil && (isActive(r) || len(args) > 1) {
-							all[i], err = a.follow(ctx, c, args[0], r)
+							all[i], err = followRedrive(ctx, a, c, args[0], r)
 							err = cmp.Or(err, outcomeOf(all[i]))
 						}
 					}
-					return errors.Join(a.print(redriveTable(all...)), err)
+					return errors.Join(a.Print(redriveTable(all...)), err)
 				})
 		},
 	}
@@ -48,14 +49,14 @@ func deadStatus(a *app) *cobra.Command {
 	return c
 }
 
-func deadCancel(a *app) *cobra.Command {
+func deadCancel(a *cli.App) *cobra.Command {
 	var group string
 	c := &cobra.Command{
 		Use:   "cancel QUEUE [ID]",
 		Short: "stop one redrive, or all running redrives of a queue; messages that are already redriven stay so",
-		Args:  queueArgs,
+		Args:  cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withRedrives(cmd.Context(), args, group,
+			return withRedrives(cmd.Context(), a, args, group,
 				func(ctx context.Context, c *client.Client, all []*tierqv1.Redrive) (err error) {
 					all = slices.DeleteFunc(all, func(r *tierqv1.Redrive) bool {
 						return !isActive(r) && len(args) == 1
@@ -66,9 +67,9 @@ func deadCancel(a *app) *cobra.Command {
 						}
 					}
 					for i := 0; i < len(all) && err == nil; i++ {
-						all[i], err = a.follow(ctx, c, args[0], all[i])
+						all[i], err = followRedrive(ctx, a, c, args[0], all[i])
 					}
-					return errors.Join(a.print(redriveTable(all...)), err)
+					return errors.Join(a.Print(redriveTable(all...)), err)
 				})
 		},
 	}
@@ -77,20 +78,20 @@ func deadCancel(a *app) *cobra.Command {
 }
 
 // withRedrives runs f with the redrives that QUEUE [ID] and a group name.
-func (a *app) withRedrives(ctx context.Context, args []string, group string,
+func withRedrives(ctx context.Context, a *cli.App, args []string, group string,
 	f func(context.Context, *client.Client, []*tierqv1.Redrive) error) error {
-	if err := checkNames(args[0], group); err != nil {
+	if err := cli.CheckQueueAndGroup(args[0], group); err != nil {
 		return err
 	}
 	var id uint64
 	if len(args) > 1 {
 		var err error
 		if id, err = strconv.ParseUint(args[1], 10, 64); err != nil || id == 0 {
-			return usagef("id %q: must be a number that %s shows", args[1],
+			return cli.Usagef("id %q: must be a number that %s shows", args[1],
 				advice.Command("tierq dead status %s", args[0]))
 		}
 	}
-	return a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
+	return a.WithFailFastClient(ctx, func(ctx context.Context, c *client.Client) error {
 		all, err := c.ListRedrives(ctx, args[0], id)
 		if err != nil {
 			return err
@@ -105,8 +106,8 @@ func isActive(r *tierqv1.Redrive) bool {
 	return r.GetState() < tierqv1.RedriveState_REDRIVE_STATE_COMPLETED
 }
 
-func redriveTable(all ...*tierqv1.Redrive) *table {
-	t := newTable("ID", "GROUP", "STATE", "REDRIVEN", "SKIPPED", "TOTAL", "STARTED", "REASON", "PROBLEM")
+func redriveTable(all ...*tierqv1.Redrive) *cli.Table {
+	t := cli.NewTable("ID", "GROUP", "STATE", "REDRIVEN", "SKIPPED", "TOTAL", "STARTED", "REASON", "PROBLEM")
 	for _, r := range all {
 		var total any
 		if r.Total != nil {
@@ -114,10 +115,10 @@ func redriveTable(all ...*tierqv1.Redrive) *table {
 		}
 		problem := ""
 		if r.GetProblem() != nil {
-			problem = errorLine(r.GetProblem().Err())
+			problem = cli.ErrorLine(r.GetProblem().Err())
 		}
-		t.add(r.GetId(), r.GetGroup(), strings.ToLower(strings.TrimPrefix(r.GetState().String(), "REDRIVE_STATE_")),
-			r.GetRedriven(), r.GetSkipped(), total, stamp(r.GetStartedUnixMs()),
+		t.AddRow(r.GetId(), r.GetGroup(), strings.ToLower(strings.TrimPrefix(r.GetState().String(), "REDRIVE_STATE_")),
+			r.GetRedriven(), r.GetSkipped(), total, cli.Timestamp(r.GetStartedUnixMs()),
 			r.GetLetters().GetReasonPrefix(), problem)
 	}
 	return t
@@ -129,22 +130,22 @@ func outcomeOf(r *tierqv1.Redrive) error {
 	case tierqv1.RedriveState_REDRIVE_STATE_FAILED:
 		return r.GetProblem().Err()
 	case tierqv1.RedriveState_REDRIVE_STATE_CANCELLED:
-		return checkFailedf("redrive %d was stopped before it finished", r.GetId())
+		return cli.CheckFailedf("redrive %d was stopped before it finished", r.GetId())
 	}
 	return nil
 }
 
-// follow shows the progress of a redrive until that ends, and returns the last that is known. It gives up when the
+// followRedrive shows the progress of a redrive until that ends, and returns the last that is known. It gives up when the
 // redrive has had a problem, and no progress, for --timeout.
-func (a *app) follow(ctx context.Context, c *client.Client, name string,
+func followRedrive(ctx context.Context, a *cli.App, c *client.Client, name string,
 	r *tierqv1.Redrive) (*tierqv1.Redrive, error) {
 	if !isActive(r) {
 		return r, nil
 	}
 	var shown atomic.Pointer[tierqv1.Redrive]
 	shown.Store(r)
-	stop := startProgress(a.err, false, func() (int64, int64, string) { return progressOfRedrive(shown.Load()) })
-	err := awaitRedrive(ctx, c, name, &shown, a.tryFor(10*time.Second))
+	stop := cli.StartProgress(a.Err, false, func() (int64, int64, string) { return progressOfRedrive(shown.Load()) })
+	err := awaitRedrive(ctx, c, name, &shown, a.TimeoutOr(10*time.Second))
 	stop()
 	if r = shown.Load(); err == nil || code.Is(err, code.UnknownQueue) && r.GetProblem() == nil {
 		return r, err
@@ -152,10 +153,10 @@ func (a *app) follow(ctx context.Context, c *client.Client, name string,
 	goesOn := fmt.Sprintf("redrive %d continues in the fleet: follow it with %s, or stop it with %s", r.GetId(),
 		advice.Command("tierq dead status %s %d --follow", name, r.GetId()),
 		advice.Command("tierq dead cancel %s %d", name, r.GetId()))
-	if !isCancelled(ctx) {
-		a.complain(goesOn)
+	if !cli.IsCancelled(ctx) {
+		a.Note(goesOn)
 	}
-	return r, ifCancelled(err, "%s", goesOn)
+	return r, cli.OnCancel(err, "%s", goesOn)
 }
 
 func awaitRedrive(ctx context.Context, c *client.Client, name string, shown *atomic.Pointer[tierqv1.Redrive],
@@ -164,7 +165,7 @@ func awaitRedrive(ctx context.Context, c *client.Client, name string, shown *ato
 	for pause := firstRedrivePoll; isActive(shown.Load()); pause = min(2*pause, lastRedrivePoll) {
 		select {
 		case <-ctx.Done():
-			return cutShort("the wait has ended")
+			return cli.Cancelled("the wait has ended")
 		case <-time.After(pause):
 		}
 		list, err := c.ListRedrives(ctx, name, shown.Load().GetId())

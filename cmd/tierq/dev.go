@@ -8,10 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node"
 )
 
-func devCommand(a *app) *cobra.Command {
+func devCommand(a *cli.App) *cobra.Command {
 	var cfg node.DevConfig
 	c := &cobra.Command{
 		Use:   "dev",
@@ -22,17 +23,17 @@ func devCommand(a *app) *cobra.Command {
 			"In a container, use --api 0.0.0.0:7188 --insecure. Clients then need only that port, which you may\n" +
 			"map to any number.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Out, cfg.Version = plainWriter(a.out), a.version
+			cfg.Out, cfg.Version = cli.PlainWriter(a.Out), a.Version
 			cfg.Program, cfg.ProgramAddr = programName(os.Args[0]), cmd.Flag("addr").DefValue
 			if err := cfg.Validate(); err != nil {
-				return usagef("%v", node.WithFlags(err))
+				return cli.Usagef("%v", node.WithFlags(err))
 			}
 			return hostError(node.WithFlags(node.RunDev(cmd.Context(), cfg)))
 		},
 	}
 	fs := c.Flags()
 	fs.StringVar(&cfg.Dir, "dir", "./tierq-data", "directory for the hosts' data")
-	fs.StringVar(&cfg.API, "api", defaultAddr, "API address of the first host")
+	fs.StringVar(&cfg.API, "api", cli.DefaultAddr, "API address of the first host")
 	fs.StringVar(&cfg.Admin, "admin", "127.0.0.1:7191",
 		"admin address of the first host, for metrics and health checks")
 	fs.StringVar(&cfg.BrowserAllow, "browser-allow", "",

@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/doctor"
@@ -43,11 +43,11 @@ func (d *examination) check(name, subject string, ok bool, bad, format string, a
 const maxEqualRows = 50
 
 // table has for each check one row for all subjects that passed, and one for each that did not, up to maxEqualRows.
-func (d *examination) table(link func(runbookEntry string) string) *table {
-	t := newTable("CHECK", "RESULT", "SUBJECT", "DETAIL")
+func (d *examination) table(link func(runbookEntry string) string) *cli.Table {
+	t := cli.NewTable("CHECK", "RESULT", "SUBJECT", "DETAIL")
 	for name, passed := range d.Checks() {
 		if passed > 0 {
-			t.add(name, resultOK, fmt.Sprint(passed), "")
+			t.AddRow(name, resultOK, fmt.Sprint(passed), "")
 		}
 		rows := map[string]int{}
 		for _, f := range d.Findings() {
@@ -55,15 +55,15 @@ func (d *examination) table(link func(runbookEntry string) string) *table {
 				continue
 			}
 			if rows[f.Result]++; rows[f.Result] <= maxEqualRows {
-				t.add(f.Check, f.Result, f.Subject, f.Detail)
+				t.AddRow(f.Check, f.Result, f.Subject, f.Detail)
 				if entries := f.Runbook(); len(entries) > 0 {
-					t.also("runbook", link(entries[0]))
+					t.AddJSONField("runbook", link(entries[0]))
 				}
 			}
 		}
 		for _, result := range []string{resultFail, resultWarn} {
 			if more := rows[result] - maxEqualRows; more > 0 {
-				t.add(name, result, fmt.Sprintf("%d more", more), "name a queue to see its findings")
+				t.AddRow(name, result, fmt.Sprintf("%d more", more), "name a queue to see its findings")
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func (d *examination) failed() int {
 	return n
 }
 
-func doctorCommand(a *app) *cobra.Command {
+func doctorCommand(a *cli.App) *cobra.Command {
 	var admin, clock, view string
 	var yes bool
 	c := &cobra.Command{
@@ -102,18 +102,18 @@ func doctorCommand(a *app) *cobra.Command {
 			"and uses it for the delays and TTLs of its partitions.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, q := range args {
-				if err := checkName("queue", q); err != nil {
+				if err := cli.CheckName("queue", q); err != nil {
 					return err
 				}
 			}
 			if clock != "" {
-				return a.acceptClock(cmd.Context(), clock, yes)
+				return acceptClock(cmd.Context(), a, clock, yes)
 			}
-			view, err := a.doctorView(view)
+			view, err := chooseView(a, view)
 			if err != nil {
 				return err
 			}
-			return a.examine(cmd.Context(), args, splitList(admin), view)
+			return examine(cmd.Context(), a, args, cli.SplitList(admin), view)
 		},
 	}
 	c.Flags().StringVar(&clock, "accept-clock", "",
@@ -125,27 +125,17 @@ func doctorCommand(a *app) *cobra.Command {
 	return c
 }
 
-func splitList(s string) []string {
-	var out []string
-	for _, x := range strings.Split(s, ",") {
-		if x = strings.TrimSpace(x); x != "" {
-			out = append(out, x)
-		}
-	}
-	return out
-}
-
 // examine gives the fleet, and then each tenant, a minute, unless --timeout bounds the whole.
-func (a *app) examine(ctx context.Context, names, admin []string, view string) error {
-	ctx, cancel := a.withinTimeout(ctx)
+func examine(ctx context.Context, a *cli.App, names, admin []string, view string) error {
+	ctx, cancel := a.TimeoutContext(ctx)
 	defer cancel()
-	d := &examination{grace: grace{length: min(electionGrace, a.tryFor(time.Minute)/2)}}
+	d := &examination{grace: grace{length: min(electionGrace, a.TimeoutOr(time.Minute)/2)}}
 	listeners, done := greetAdmins(ctx, admin)
 	defer done()
 	var tenants []string
-	err := a.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
-		tenants, err = a.examineWhole(ctx, c, d, len(names) == 0)
-		d.skipCold = err == nil && len(names) == 0 && a.examineCold(ctx, c, d)
+	err := a.WithClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
+		tenants, err = examineFleet(ctx, a, c, d, len(names) == 0)
+		d.skipCold = err == nil && len(names) == 0 && examineCold(ctx, a, c, d)
 		return err
 	})
 	if err != nil {
@@ -154,8 +144,8 @@ func (a *app) examine(ctx context.Context, names, admin []string, view string) e
 	// A cancelled call is no finding, so a cancelled doctor prints only the steps that had ended before.
 	var sound func() error
 	cancelled := func() bool {
-		if !isCancelled(ctx) {
-			sound = a.report(d, view)
+		if !cli.IsCancelled(ctx) {
+			sound = report(a, d, view)
 			return false
 		}
 		if sound != nil {
@@ -163,19 +153,19 @@ func (a *app) examine(ctx context.Context, names, admin []string, view string) e
 		}
 		return true
 	}
-	unfinished := cutShort("the examination is not complete: any rows above are from the checks that had finished")
+	unfinished := cli.Cancelled("the examination is not complete: any rows above are from the checks that had finished")
 	if cancelled() {
 		return unfinished
 	}
 	var queues []examinedQueue
 	var unread error
 	for _, tenant := range tenants {
-		in := a.as(tenant)
+		in := a.ForTenant(tenant)
 		if d.AllTenants {
 			d.prefix = backup.FullName(tenant, "")
 		}
-		err := in.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) error {
-			found, err := in.examineQueues(ctx, c, d, names)
+		err := in.WithClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) error {
+			found, err := examineQueues(ctx, in, c, d, names)
 			queues = append(queues, found...)
 			return err
 		})
@@ -189,21 +179,21 @@ func (a *app) examine(ctx context.Context, names, admin []string, view string) e
 		if len(tenants) > 1 {
 			d.check("queues", tenant, false, resultFail, "some of the tenant's queues are left out: %v", err)
 		}
-		unread = cmp.Or(unread, a.inTenant(tenant, err))
+		unread = cmp.Or(unread, a.WrapTenantError(tenant, err))
 	}
 	if d.examineStats(ctx, listeners, queues); cancelled() {
 		return unfinished
 	}
-	if err := cmp.Or(a.report(d, view)(), unread); err != nil {
+	if err := cmp.Or(report(a, d, view)(), unread); err != nil {
 		return err
 	}
 	if n := d.failed(); n > 0 {
-		return checkFailedf("%d checks failed: see the rows that say fail", n)
+		return cli.CheckFailedf("%d checks failed: see the rows that say fail", n)
 	}
 	return nil
 }
 
 // doctorCommands returns the top-level command doctor.
-func doctorCommands(a *app) []*cobra.Command {
+func doctorCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{doctorCommand(a)}
 }

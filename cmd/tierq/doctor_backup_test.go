@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node"
@@ -73,7 +74,7 @@ func testAgeOfTheLastBackup(t *testing.T) {
 	token, err := os.ReadFile(f.path("operator"))
 	require.NoError(t, err)
 	o := client.Options{Addrs: []string{f.api}, Token: strings.TrimSpace(string(token))}
-	require.NoError(t, withOptions(t.Context(), o, func(ctx context.Context, c *client.Client) error {
+	require.NoError(t, cli.WithNewClient(t.Context(), o, func(ctx context.Context, c *client.Client) error {
 		st, err := c.FleetStatus(ctx)
 		require.NoError(t, err)
 		for _, bad := range []*tierqv1.RecordBackupRequest{{FleetId: "other"}, {FleetId: st.FleetId, AgeMs: 1 << 63}} {
@@ -106,7 +107,7 @@ func testADevelopmentFleetNeedsNoBackup(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, d.Close()) }()
 	o := client.Options{Addrs: []string{d.Nodes[0].APIAddr().String()}}
-	require.NoError(t, withOptions(t.Context(), o, func(ctx context.Context, c *client.Client) error {
+	require.NoError(t, cli.WithNewClient(t.Context(), o, func(ctx context.Context, c *client.Client) error {
 		_, err := c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: "q"})
 		require.NoError(t, err)
 		l, err := c.ListHosts(ctx)

@@ -30,14 +30,3 @@ func testDoctorPrintsEachCauseOnce(t *testing.T) {
 	require.Contains(t, typed("doctor --view cards", ""), `--view "cards": write causes or rows`)
 	require.Contains(t, typed("doctor --view causes --json", ""), "leave out --view or --json")
 }
-
-func TestRunbookLink(t *testing.T) {
-	for want, a := range map[string]*app{
-		"http://a:1":  {addr: "a:1, b:2"},
-		"http://b:2":  {addr: "a:1,b:2", ordered: []string{"b:2", "a:1"}},
-		"https://a:1": {addr: "a:1", tls: tlsFlags{ca: "ca.pem"}},
-		"https://c:3": {addr: "https://c:3/", tls: tlsFlags{on: true}},
-	} {
-		require.Equal(t, want+"/console/runbook.html#rb-4", a.runbookLink("RB-4"))
-	}
-}

@@ -4,27 +4,28 @@ import (
 	"context"
 	"time"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/queue/client"
 )
 
 // acceptClock shows a host's clock and, with yes, makes the host take it up.
-func (a *app) acceptClock(ctx context.Context, text string, yes bool) error {
-	id, err := hostID(text)
+func acceptClock(ctx context.Context, a *cli.App, text string, yes bool) error {
+	id, err := cli.ParseHostID(text)
 	if err != nil {
 		return err
 	}
-	return a.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+	return a.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		r, err := c.AcceptClock(ctx, id, !yes)
 		if err != nil {
 			return err
 		}
-		t := newTable("HOST", "CLOCK", "GOES_BY", "OTHERS_AHEAD_MS", "OTHERS", "REFUSED", "ACCEPTED")
+		t := cli.NewTable("HOST", "CLOCK", "GOES_BY", "OTHERS_AHEAD_MS", "OTHERS", "REFUSED", "ACCEPTED")
 		at := func(ms uint64) string { return time.UnixMilli(int64(ms)).UTC().Format("2006-01-02T15:04:05.000Z") }
-		t.add(r.Host, at(r.WallUnixMs), at(r.GoesByUnixMs), r.OffsetMs, r.Asked, r.Refused, r.Accepted)
-		if err := a.printOne(t); err != nil || r.Accepted {
+		t.AddRow(r.Host, at(r.WallUnixMs), at(r.GoesByUnixMs), r.OffsetMs, r.Asked, r.Refused, r.Accepted)
+		if err := a.PrintOne(t); err != nil || r.Accepted {
 			return err
 		}
-		return checkFailedf("nothing was changed. If CLOCK is correct, confirm it with --yes: host %d "+
+		return cli.CheckFailedf("nothing was changed. If CLOCK is correct, confirm it with --yes: host %d "+
 			"then uses that clock, and the delays and TTLs of its partitions end earlier or later by the difference. "+
 			"If CLOCK is wrong, correct the system clock: the host then accepts it automatically", id)
 	})

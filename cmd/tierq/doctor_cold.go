@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -12,8 +13,8 @@ const coldOneByOne = 100
 
 // examineCold takes the findings about many cold queues from a host's survey, and returns whether it did. Otherwise
 // cold queues are to be read like all others.
-func (a *app) examineCold(ctx context.Context, c *client.Client, d *examination) bool {
-	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+func examineCold(ctx context.Context, a *cli.App, c *client.Client, d *examination) bool {
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
 	defer cancel()
 	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{AllTenants: d.AllTenants, OnlyCold: true})
 	if err != nil || o.GetQueues().GetCold() <= coldOneByOne {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -18,11 +19,11 @@ type openFiles struct {
 
 // examineHosts checks the fleet's status, and what each full host that is alive tells itself. It returns the status
 // that the later checks go by.
-func (a *app) examineHosts(
-	ctx context.Context, c *client.Client, d *examination,
+func examineHosts(
+	ctx context.Context, a *cli.App, c *client.Client, d *examination,
 ) (*tierqv1.FleetStatusResponse, error) {
 	status := func() (*tierqv1.FleetStatusResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+		ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
 		defer cancel()
 		return c.FleetStatus(ctx)
 	}
@@ -30,7 +31,7 @@ func (a *app) examineHosts(
 	if err != nil {
 		return nil, err
 	}
-	answers := a.askOpenFiles(ctx, st)
+	answers := askOpenFiles(ctx, a, st)
 	d.mute = map[string]bool{}
 	for _, h := range st.Hosts {
 		if h.Api != "" && (!h.Alive || h.Stalled() || answers[h.Id].err != nil) {
@@ -60,7 +61,7 @@ func (a *app) examineHosts(
 }
 
 // askOpenFiles asks the full hosts that are alive, side by side.
-func (a *app) askOpenFiles(ctx context.Context, st *tierqv1.FleetStatusResponse) map[uint64]*openFiles {
+func askOpenFiles(ctx context.Context, a *cli.App, st *tierqv1.FleetStatusResponse) map[uint64]*openFiles {
 	answers := map[uint64]*openFiles{}
 	var calls sync.WaitGroup
 	for _, h := range st.Hosts {
@@ -69,7 +70,7 @@ func (a *app) askOpenFiles(ctx context.Context, st *tierqv1.FleetStatusResponse)
 			answer.files = st.OpenFiles
 		} else if h.Alive && h.Api != "" {
 			calls.Go(func() {
-				answer.err = a.atHost(ctx, h.Api, func(ctx context.Context, c *client.Client) error {
+				answer.err = a.WithHostClient(ctx, h.Api, func(ctx context.Context, c *client.Client) error {
 					own, err := c.FleetStatus(ctx)
 					answer.files = own.GetOpenFiles()
 					return err

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/doctor"
@@ -46,8 +47,8 @@ type queueReading struct {
 
 // examineQueues checks some queues of c's tenant, or all if none is named. A queue that cannot be read gets a row, and
 // the error is that of the first such queue.
-func (a *app) examineQueues(
-	ctx context.Context, c *client.Client, d *examination, names []string,
+func examineQueues(
+	ctx context.Context, a *cli.App, c *client.Client, d *examination, names []string,
 ) (found []examinedQueue, unread error) {
 	all := len(names) == 0
 	if all {
@@ -60,7 +61,7 @@ func (a *app) examineQueues(
 		}
 	}
 	groups := knownGroups{}
-	for i, r := range a.readQueues(ctx, c, d, names) {
+	for i, r := range readQueues(ctx, a, c, d, names) {
 		name := names[i]
 		groups[name] = r.groups
 		gone := code.Is(r.unread, code.UnknownQueue)
@@ -75,13 +76,13 @@ func (a *app) examineQueues(
 			unread = cmp.Or(unread, r.unread)
 		}
 		if r.queue != nil && !gone {
-			d.judge(a.tenant, r)
-			found = append(found, examinedQueue{backup.FullName(a.tenant, name), r.queue.Id})
+			d.judge(a.Tenant, r)
+			found = append(found, examinedQueue{backup.FullName(a.Tenant, name), r.queue.Id})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
 	defer cancel()
-	d.Loops(a.tenant, names, func(queue string) []*tierqv1.Group {
+	d.Loops(a.Tenant, names, func(queue string) []*tierqv1.Group {
 		if !d.grants.Allow(api.RoleConsume, queue) {
 			return nil
 		}
@@ -91,13 +92,13 @@ func (a *app) examineQueues(
 }
 
 // readQueues reads side by side, and notes no finding.
-func (a *app) readQueues(ctx context.Context, c *client.Client, d *examination, names []string) []queueReading {
+func readQueues(ctx context.Context, a *cli.App, c *client.Client, d *examination, names []string) []queueReading {
 	readings := make([]queueReading, len(names))
 	var calls, digests errgroup.Group
 	calls.SetLimit(queuesAtOnce)
 	for i, name := range names {
 		calls.Go(func() error {
-			readings[i] = a.readQueue(ctx, c, d, name)
+			readings[i] = readQueue(ctx, a, c, d, name)
 			return nil
 		})
 	}
@@ -118,8 +119,8 @@ func (a *app) readQueues(ctx context.Context, c *client.Client, d *examination, 
 	return readings
 }
 
-func (a *app) readQueue(ctx context.Context, c *client.Client, d *examination, name string) (r queueReading) {
-	bounded, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+func readQueue(ctx context.Context, a *cli.App, c *client.Client, d *examination, name string) (r queueReading) {
+	bounded, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
 	defer cancel()
 	located, err := c.LocateQueue(bounded, name)
 	if err != nil {
@@ -129,7 +130,7 @@ func (a *app) readQueue(ctx context.Context, c *client.Client, d *examination, n
 	r.stalled = slices.ContainsFunc(located.Partitions, d.StandsStill)
 	reading, done := d.patience(bounded, r.stalled)
 	defer done()
-	if r.unread = a.describeWhole(reading, c, d, &r); r.unread == nil {
+	if r.unread = readDetails(reading, a, c, d, &r); r.unread == nil {
 		r.growths, err = c.Growths(bounded, name)
 		r.growthsKnown = err == nil // Hosts of an earlier version do not tell.
 	}
@@ -137,14 +138,14 @@ func (a *app) readQueue(ctx context.Context, c *client.Client, d *examination, n
 		return r
 	}
 	for _, p := range r.queue.Partitions {
-		partition := doctor.Partition{Tenant: a.tenant, Queue: name, Number: p.Number}
+		partition := doctor.Partition{Tenant: a.Tenant, Queue: name, Number: p.Number}
 		r.partitions = append(r.partitions, readStanding(ctx, c, partition))
 	}
 	return r
 }
 
-// describeWhole reads a queue, its groups, and the copies, which only the leaders know.
-func (a *app) describeWhole(ctx context.Context, c *client.Client, d *examination, r *queueReading) error {
+// readDetails reads a queue, its groups, and the copies, which only the leaders know.
+func readDetails(ctx context.Context, a *cli.App, c *client.Client, d *examination, r *queueReading) error {
 	q, err := c.DescribeQueue(ctx, r.queue.Name)
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func (a *app) describeWhole(ctx context.Context, c *client.Client, d *examinatio
 			return err
 		}
 	}
-	a.askLeaders(ctx, q, d.mute)
+	a.FillDataCopies(ctx, q, d.mute)
 	return nil
 }
 

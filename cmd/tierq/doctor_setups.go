@@ -3,15 +3,16 @@ package main
 import (
 	"context"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-// examineSetups takes each host's own warnings from a survey, which also reaches the witnesses. Only an operator
+// examineConfigs takes each host's own warnings from a survey, which also reaches the witnesses. Only an operator
 // gets any.
-func (a *app) examineSetups(ctx context.Context, c *client.Client, d *examination) {
-	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+func examineConfigs(ctx context.Context, a *cli.App, c *client.Client, d *examination) {
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
 	defer cancel()
 	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{OnlyCold: true})
 	if err != nil && !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) { // Malformed: an older host

@@ -5,37 +5,38 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-// examineWhole checks what belongs to no queue, and returns the tenants whose queues are to be examined. The tenant ""
+// examineFleet checks what belongs to no queue, and returns the tenants whose queues are to be examined. The tenant ""
 // is the token's, at a host that is too old to name it.
-func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination, allQueues bool) ([]string, error) {
-	st, err := a.examineHosts(ctx, c, d)
+func examineFleet(ctx context.Context, a *cli.App, c *client.Client, d *examination, allQueues bool) ([]string, error) {
+	st, err := examineHosts(ctx, a, c, d)
 	if err != nil {
 		return nil, err
 	}
-	a.examineSetups(ctx, c, d)
-	ctx, cancel := context.WithTimeout(ctx, a.tryFor(2*queuePatience))
+	examineConfigs(ctx, a, c, d)
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(2*queuePatience))
 	defer cancel()
 	if l, err := c.ListHosts(ctx); err == nil {
 		d.Hosts(l)
 	} else if !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
 		d.Stalled(func() { d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err) })
 	}
-	own := cmp.Or(a.tenant, st.Tenant)
+	own := cmp.Or(a.Tenant, st.Tenant)
 	listing, done := d.patience(ctx, !d.CatalogLed(st))
 	tenants, err := c.ListTenants(listing)
 	done()
 	d.Tenants(tenants)
 	switch {
 	case code.Is(err, code.NotPermitted):
-		a.complain("only the token's tenant is examined: other tenants, quotas, clocks and replica moves are left " +
+		a.Note("only the token's tenant is examined: other tenants, quotas, clocks and replica moves are left " +
 			"out, because they require an operator's token")
 		if d.grants = definitions.GrantsOf(ctx, c); d.grants != "" {
-			a.complain("only the queues of the token's grants are examined: checking their groups requires the role " +
+			a.Note("only the queues of the token's grants are examined: checking their groups requires the role " +
 				"consume, and comparing their replicas requires admin")
 		}
 	case !allQueues:
@@ -43,7 +44,7 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 		d.Stalled(func() {
 			d.check("tenants", "", false, resultWarn, "other tenants are left out, as they cannot be listed: %v", err)
 		})
-	case a.tenant == "":
+	case a.Tenant == "":
 		d.AllTenants = true
 		var names []string
 		for _, t := range tenants {
@@ -53,10 +54,10 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 		}
 		return names, nil
 	case len(tenants) > 1:
-		if err := a.checkTenant(ctx, c); err != nil {
+		if err := a.CheckTenant(ctx, c); err != nil {
 			return nil, err
 		}
-		a.complain(fmt.Sprintf("only tenant %s is examined, and the queues of %d other tenants are left out: "+
+		a.Note(fmt.Sprintf("only tenant %s is examined, and the queues of %d other tenants are left out: "+
 			"name no tenant to examine all", own, len(tenants)-1))
 	}
 	return []string{own}, nil

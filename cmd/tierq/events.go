@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -20,7 +21,7 @@ import (
 // maxEvents is what a host keeps.
 const maxEvents = 2000
 
-func eventsCommand(a *app) *cobra.Command {
+func eventsCommand(a *cli.App) *cobra.Command {
 	r := &tierqv1.ListEventsRequest{}
 	c := &cobra.Command{
 		Use:   "events",
@@ -30,15 +31,16 @@ func eventsCommand(a *app) *cobra.Command {
 			"that does not answer is named on stderr. --tenant leaves out the events of other tenants' queues.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if r.Limit == 0 || r.Limit > maxEvents {
-				return usagef("--limit must be 1 to %d", maxEvents)
+				return cli.Usagef("--limit must be 1 to %d", maxEvents)
 			}
 			if r.Queue != "" {
-				if err := checkName("queue", r.Queue); err != nil {
+				if err := cli.CheckName("queue", r.Queue); err != nil {
 					return err
 				}
 			}
-			r.OwnTenant, r.Event = a.tenant != "", strings.ToLower(r.Event)
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.printEvents(ctx, c, r) })
+			r.OwnTenant, r.Event = a.Tenant != "", strings.ToLower(r.Event)
+			return a.WithClient(cmd.Context(),
+				func(ctx context.Context, c *client.Client) error { return printEvents(ctx, a, c, r) })
 		},
 	}
 	fs := c.Flags()
@@ -63,7 +65,7 @@ type hostEvents struct {
 }
 
 // askEvents asks the hosts side by side, and none that is silent. Each host has hostPatience, or --timeout.
-func (a *app) askEvents(ctx context.Context, c *client.Client, r *tierqv1.ListEventsRequest) ([]*hostEvents, error) {
+func askEvents(ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.ListEventsRequest) ([]*hostEvents, error) {
 	st, err := c.FleetStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -81,7 +83,7 @@ func (a *app) askEvents(ctx context.Context, c *client.Client, r *tierqv1.ListEv
 	if len(answers) == 0 { // The host's refusal says why.
 		answers = append(answers, &hostEvents{host: r.Host})
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.tryFor(hostPatience))
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(cli.HostTimeout))
 	defer cancel()
 	var asking sync.WaitGroup
 	for _, answer := range answers {
@@ -98,8 +100,8 @@ func (a *app) askEvents(ctx context.Context, c *client.Client, r *tierqv1.ListEv
 	return answers, nil
 }
 
-func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.ListEventsRequest) error {
-	hosts, err := a.askEvents(ctx, c, r)
+func printEvents(ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.ListEventsRequest) error {
+	hosts, err := askEvents(ctx, a, c, r)
 	if err != nil {
 		return err
 	}
@@ -116,7 +118,7 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 			res.Events, cut = res.Events[older:], true
 		}
 		for _, e := range res.Events {
-			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.tenant { // an older host does not filter
+			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.Tenant { // an older host does not filter
 				events = append(events, hostEvent{id, e})
 			}
 		}
@@ -125,23 +127,23 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 		if len(failed) == len(hosts) {
 			return failed[id]
 		}
-		if isCancelled(ctx) {
-			return cutShort("not every host had answered")
+		if cli.IsCancelled(ctx) {
+			return cli.Cancelled("not every host had answered")
 		}
-		a.complain(fmt.Sprintf("host %d: %v", id, failed[id]))
+		a.Note(fmt.Sprintf("host %d: %v", id, failed[id]))
 	}
 	slices.SortStableFunc(events, func(x, y hostEvent) int { return cmp.Compare(x.TimeUnixMs, y.TimeUnixMs) })
-	t := newTable("TIME", "HOST", "EVENT", "QUEUE", "PARTITION", "SHARD", "TEXT", "DETAILS", "SEQ", "TENANT")
+	t := cli.NewTable("TIME", "HOST", "EVENT", "QUEUE", "PARTITION", "SHARD", "TEXT", "DETAILS", "SEQ", "TENANT")
 	for _, e := range events {
-		t.add(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event,
+		t.AddRow(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event,
 			e.Queue, e.Partition, e.Shard, e.Text, details(e.Details), e.Seq, e.Tenant)
 	}
 	if cut {
-		return a.printPart(t,
+		return a.PrintTruncated(t,
 			"the list is truncated to the newest %d of each host: --limit %d shows the older events too",
 			r.Limit, maxEvents)
 	}
-	return a.print(t)
+	return a.Print(t)
 }
 
 // details are a line's fields in order of their names.

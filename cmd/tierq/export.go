@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/definitions"
 )
 
-func exportCommand(a *app) *cobra.Command {
+func exportCommand(a *cli.App) *cobra.Command {
 	var short bool
 	c := &cobra.Command{
 		Use:   "export",
@@ -18,12 +19,12 @@ func exportCommand(a *app) *cobra.Command {
 			"file contains no messages and no tokens. An operator gets all tenants, or the tenant that --tenant\n" +
 			"names. A tenant's token gets that tenant's queues.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {
+			return withDefinitions(cmd.Context(), a, func(ctx context.Context, fleet definitions.Fleet) error {
 				file, err := definitions.Export(ctx, fleet, short)
 				if err != nil {
 					return err
 				}
-				return a.printDefinitions(file)
+				return printDefinitions(a, file)
 			})
 		},
 	}
@@ -32,14 +33,14 @@ func exportCommand(a *app) *cobra.Command {
 }
 
 // printDefinitions prints YAML, or JSON with the same keys, which `apply` reads too.
-func (a *app) printDefinitions(file *yaml.Node) error {
+func printDefinitions(a *cli.App, file *yaml.Node) error {
 	encode := definitions.EncodeYAML
-	if a.json {
+	if a.JSON {
 		encode = definitions.EncodeJSON
 	}
 	text, err := encode(file)
 	if err == nil {
-		_, err = a.out.Write(text)
+		_, err = a.Out.Write(text)
 	}
 	return err
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/internal/filters"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -60,45 +62,41 @@ func takesList(f *pflag.Flag) bool {
 }
 
 // checkFlags reads a command line that c has parsed once more, because a flag remembers only its last value.
-func (a *app) checkFlags(c *cobra.Command, line []string) (refusal error) {
+func checkFlags(a *cli.App, c *cobra.Command, line []string) (refusal error) {
 	if c.DisableFlagParsing {
 		return nil
 	}
-	if placeholder(c, 1) == "group" && c.Flags().NArg() > 1 && c.Flags().Arg(1) == "" && !isHarmless(c) {
-		return usagef("GROUP is empty: name the group; the default group is '$default'")
+	if cmdline.Placeholder(c, 1) == "group" && c.Flags().NArg() > 1 && c.Flags().Arg(1) == "" && !isHarmless(c) {
+		return cli.Usagef("GROUP is empty: name the group; the default group is '$default'")
 	}
 	flags, given := pflag.NewFlagSet("", pflag.ContinueOnError), map[string]string{}
 	flags.AddFlagSet(c.Flags())
 	_ = flags.ParseAll(line, func(f *pflag.Flag, value string) error { // Any other error has ended the first parse.
 		if f.Name == "filter" {
-			a.warnOfFilter(value)
+			warnOfFilter(a, value)
 		}
 		before, repeated := given[f.Name]
 		given[f.Name], repeated = value, repeated && before != value && !takesList(f)
 		switch {
 		case refusal != nil || flagIsIn(harmlessFlags, c, f):
 		case repeated && isHarmless(c):
-			a.complain(fmt.Sprintf("--%s is given twice: only the last value counts", f.Name))
+			a.Note(fmt.Sprintf("--%s is given twice: only the last value counts", f.Name))
 		case repeated && strings.HasSuffix(f.Name, "url"): // A URL may hold a secret.
-			refusal = usagef("--%s is given twice: give it once", f.Name)
+			refusal = cli.Usagef("--%s is given twice: give it once", f.Name)
 		case repeated:
-			refusal = usagef("--%s is given twice, as %.40q and %.40q: give it once", f.Name, before, value)
+			refusal = cli.Usagef("--%s is given twice, as %.40q and %.40q: give it once", f.Name, before, value)
 		case value == "" && !isHarmless(c) && !flagIsIn(emptyFlags, c, f):
-			refusal = emptyFlag(f.Name)
+			refusal = cli.EmptyFlagError(f.Name)
 		}
 		return nil
 	})
 	return refusal
 }
 
-func emptyFlag(name string) error {
-	return usagef("--%s is empty: give a value, or leave the flag out", name)
-}
-
-func (a *app) warnOfFilter(clause string) {
+func warnOfFilter(a *cli.App, clause string) {
 	if filter, err := tierqv1.ParseFilter(clause); err == nil { // The command words the refusal.
 		for _, warning := range filters.Warnings(filter) {
-			a.complain("warning: " + warning)
+			a.Note("warning: " + warning)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -37,15 +38,15 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())
 	}
-	a := &app{err: io.Discard}
-	eachCommand(a.rootCommand(), func(c *cobra.Command) {
+	a := &cli.App{Err: io.Discard}
+	eachCommand(rootCommand(a), func(c *cobra.Command) {
 		changes := slices.Contains(changing, strings.ReplaceAll(commandWords(c), " ", "-"))
 		assert.NotEqual(t, changes, isHarmless(c), c.CommandPath())
 		assert.NoError(t, c.ParseFlags(nil))
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			flag, matters := "--"+f.Name+"=", changes && !flagIsIn(harmlessFlags, c, f)
 			refused := func(line ...string) bool {
-				err := a.checkFlags(c, line)
+				err := checkFlags(a, c, line)
 				return err != nil && assert.ErrorContains(t, err, "--"+f.Name+" is ")
 			}
 			isStrict := matters && !flagIsIn(emptyFlags, c, f)

@@ -8,11 +8,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 )
 
 // parsed returns the tenant, the arguments and the flags for queues that a command gets of a line.
 func parsed(line string) (string, error) {
-	root := (&app{out: io.Discard, err: io.Discard}).rootCommand()
+	root := rootCommand(&cli.App{Out: io.Discard, Err: io.Discard})
 	c, rest, err := root.Find(strings.Fields(line))
 	if err == nil {
 		err = c.ParseFlags(rest)
@@ -45,12 +48,12 @@ func TestEveryCommandTakesAFullName(t *testing.T) {
 		}
 		commands++
 		line := strings.TrimPrefix(c.CommandPath(), "tierq ") + " shop/orders"
-		line += strings.Repeat(" 1", len(argumentsOf(c))-1)
+		line += strings.Repeat(" 1", len(cmdline.Arguments(c))-1)
 		got, err := parsed(line)
 		assert.NoError(t, err, line)
 		assert.Regexp(t, `^shop: orders( |$)`, got, line)
 	}
-	walk((&app{out: io.Discard}).rootCommand())
+	walk(rootCommand(&cli.App{Out: io.Discard}))
 	require.Greater(t, commands, 40)
 }
 

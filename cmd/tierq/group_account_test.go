@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/nodetest"
@@ -19,8 +20,8 @@ func onATerminal(t *testing.T, f *nodetest.Fleet) (typed func(line, stdin string
 	await func(pattern, line string)) {
 	typed = func(line, stdin string) string {
 		var out, errs strings.Builder
-		a := &app{in: strings.NewReader(stdin), out: &out, err: &errs, screen: &errs, outIsTerminal: true}
-		a.execute(t.Context(), append([]string{"--addr", f.Addr}, strings.Fields(line)...))
+		a := &cli.App{In: strings.NewReader(stdin), Out: &out, Err: &errs, Screen: &errs, OutIsTerminal: true}
+		execute(t.Context(), a, append([]string{"--addr", f.Addr}, strings.Fields(line)...))
 		return out.String() + errs.String()
 	}
 	await = func(pattern, line string) {

@@ -8,15 +8,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func groupClaim(a *app) *cobra.Command {
+func groupClaim(a *cli.App) *cobra.Command {
 	var (
 		o       client.ClaimOptions
 		release bool
 		output  string
-		in      partitionFlag
+		in      cli.PartitionFlag
 	)
 	c := &cobra.Command{
 		Use:   "claim QUEUE GROUP --min-idle DURATION",
@@ -27,25 +29,25 @@ func groupClaim(a *app) *cobra.Command {
 			"Each claim counts as an attempt, and a message with no attempts left becomes a dead letter. The\n" +
 			"previous consumer's receipt becomes invalid. With --release, the claimed messages are released at\n" +
 			"once, so that any consumer can receive them.",
-		Args: groupArgs,
+		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case !cmd.Flags().Changed("min-idle"):
-				return usagef("give --min-idle: how long a leased message must have been idle; 0s claims any leased " +
-					"message")
+				return cli.Usagef("give --min-idle: how long a leased message must have been idle; 0s claims any " +
+					"leased message")
 			case o.MinIdle < 0 || o.MinIdle > 12*time.Hour || o.Lease < 0 || o.Lease > 12*time.Hour:
-				return usagef("--min-idle and --lease must be 0 to 12h")
+				return cli.Usagef("--min-idle and --lease must be 0 to 12h")
 			case o.Max < 1 || o.Max > 1000:
-				return usagef("--max %d: must be 1 to 1000", o.Max)
+				return cli.Usagef("--max %d: must be 1 to 1000", o.Max)
 			case output != "body" && output != "json":
-				return usagef("--output %q: must be body or json", output)
+				return cli.Usagef("--output %q: must be body or json", output)
 			}
-			if a.json {
+			if a.JSON {
 				output = "json"
 			}
-			o.Partition = in.given
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return a.claim(ctx, c, args[0], args[1], o, release, output)
+			o.Partition = in.Number
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return claim(ctx, a, c, args[0], args[1], o, release, output)
 			})
 		},
 	}
@@ -58,20 +60,23 @@ func groupClaim(a *app) *cobra.Command {
 		"how long the messages stay hidden from other consumers (default: the group's lease)")
 	f.BoolVar(&release, "release", false, "release the messages at once, so that any consumer can receive them")
 	f.StringVar(&output, "output", "body", "output format: body or json")
-	in.add(c, allPartitions)
+	in.Register(c, cli.AllPartitions)
 	return c
 }
 
-func (a *app) claim(ctx context.Context, c *client.Client, queue, group string, o client.ClaimOptions, release bool, output string) error {
+func claim(
+	ctx context.Context, a *cli.App, c *client.Client, queue, group string, o client.ClaimOptions, release bool,
+	output string,
+) error {
 	got, err := c.ClaimIdle(ctx, queue, group, o)
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriter(a.out)
+	out := bufio.NewWriter(a.Out)
 	var receipts []string
 	for _, d := range got.Deliveries {
 		receipts = append(receipts, d.Receipt)
-		if err := a.writeDelivery(out, output, d); err != nil {
+		if err := view.WriteDelivery(a, out, output, d); err != nil {
 			return fmt.Errorf("write a message: %w", err)
 		}
 	}
@@ -88,6 +93,7 @@ func (a *app) claim(ctx context.Context, c *client.Client, queue, group string, 
 			}
 		}
 	}
-	fmt.Fprintf(a.err, "claimed %d, released %d, dead-lettered %d, settled meanwhile %d\n", len(got.Deliveries), released, got.Dead, got.Skipped)
+	fmt.Fprintf(a.Err, "claimed %d, released %d, dead-lettered %d, settled meanwhile %d\n", len(got.Deliveries),
+		released, got.Dead, got.Skipped)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/option"
 	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -31,12 +32,12 @@ func TestPolicyFlagsSetOnlyWhatIsTyped(t *testing.T) {
 			DelaysMs: []uint64{1000, 2000, 3000}, JitterPermille: 200, BackoffFactorPermille: 1001, BackoffCapMs: 60_000,
 		}},
 	} {
-		var policy policyFlags
+		var policy option.GroupFlags
 		cmd := &cobra.Command{}
-		policy.add(cmd)
+		policy.Register(cmd)
 		require.NoError(t, cmd.ParseFlags(strings.Fields(c.flags)))
-		require.NoError(t, policy.check())
-		policy.apply(c.have)
+		require.NoError(t, policy.Check())
+		policy.Apply(c.have)
 		require.True(t, proto.Equal(c.want, c.have), "%s: %v", c.flags, c.have)
 	}
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/option"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/doctor"
@@ -18,177 +20,176 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-func groupConsumers(a *app) *cobra.Command {
+func groupConsumers(a *cli.App) *cobra.Command {
 	var messages bool
-	var in partitionFlag
+	var in cli.PartitionFlag
 	c := &cobra.Command{
 		Use:   "consumers QUEUE GROUP",
 		Short: "list a group's consumers and how many messages each has leased",
-		Args:  groupArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
-			res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.list()...)
+		Args:  cli.GroupArgs,
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
+			res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.List()...)
 			if err != nil {
 				return err
 			}
 			if messages {
-				return a.printHeld(res, args[0], args[1])
+				return printLeased(a, res, args[0], args[1])
 			}
-			t := newTable("CONSUMER", "IN_FLIGHT", "ACTIVE")
+			t := cli.NewTable("CONSUMER", "IN_FLIGHT", "ACTIVE")
 			for _, x := range res.Consumers {
-				t.add(x.Name, x.InFlight, x.Active)
+				t.AddRow(x.Name, x.InFlight, x.Active)
 			}
-			return a.print(t)
+			return a.Print(t)
 		}),
 	}
 	c.Flags().BoolVar(&messages, "messages", false, "list the leased messages instead, at most 1,000 per partition")
-	in.add(c, allPartitions)
+	in.Register(c, cli.AllPartitions)
 	return c
 }
 
 // maxHeld is the most messages that the home of one partition lists.
 const maxHeld = 1000
 
-func (a *app) printHeld(res *tierqv1.ListConsumersResponse, queue, group string) error {
+func printLeased(a *cli.App, res *tierqv1.ListConsumersResponse, queue, group string) error {
 	t := heldTable(res)
-	if n := len(t.rows); n >= maxHeld && uint64(n) < res.InFlight {
-		return a.printPart(t, "the list is truncated to %d of %d messages, because a partition lists at most %d: %s "+
-			"shows who has leased any other message", n, res.InFlight, maxHeld,
+	if n := len(t.Rows); n >= maxHeld && uint64(n) < res.InFlight {
+		return a.PrintTruncated(t, "the list is truncated to %d of %d messages, because a partition lists at most %d: "+
+			"%s shows who has leased any other message", n, res.InFlight, maxHeld,
 			advice.Command("tierq group explain %s %s %s", queue, group, "ADDRESS"))
 	}
-	return a.print(t)
+	return a.Print(t)
 }
 
-func heldTable(res *tierqv1.ListConsumersResponse) *table {
-	t := newTable("CONSUMER", "ADDRESS", "ATTEMPT", "HELD_MS", "LEFT_MS", "PARTITION")
-	t.terminal = &terminalView{headers: map[string]string{"HELD_MS": "LEASED_MS"}}
+func heldTable(res *tierqv1.ListConsumersResponse) *cli.Table {
+	t := cli.NewTable("CONSUMER", "ADDRESS", "ATTEMPT", "HELD_MS", "LEFT_MS", "PARTITION")
+	t.Terminal = &cli.TerminalView{Headers: map[string]string{"HELD_MS": "LEASED_MS"}}
 	for _, x := range res.Consumers {
 		for _, m := range x.Messages {
-			t.add(x.Name, m.Address, m.Attempt, m.HeldMs, m.LeftMs, m.Partition)
+			t.AddRow(x.Name, m.Address, m.Attempt, m.HeldMs, m.LeftMs, m.Partition)
 		}
 	}
 	return t
 }
 
-func groupExplain(a *app) *cobra.Command {
+func groupExplain(a *cli.App) *cobra.Command {
 	var key string
-	var in partitionFlag
+	var in cli.PartitionFlag
 	c := &cobra.Command{
 		Use:   "explain QUEUE GROUP [ADDRESS]",
 		Short: "explain why a message, a key or a whole group is not being delivered",
 		Long: "Explain why a message, a key or a whole group is not being delivered. VERDICT names the cause in\n" +
 			"one word, and TEXT explains it. The verdict leased means that a consumer has the message. The\n" +
 			"verdict held means that its key, or the whole group, is on hold.",
-		Args: groupArgs,
+		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.given}
+			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.Number}
 			if key != "" {
 				req.Key = []byte(key)
 			}
 			if len(args) == 3 {
 				var err error
-				if req.Address, err = parseAddress(args[2]); err != nil {
+				if req.Address, err = cli.ParseAddress(args[2]); err != nil {
 					return err
 				}
 				if key != "" {
-					return usagef("ADDRESS and --key cannot be combined")
+					return cli.Usagef("ADDRESS and --key cannot be combined")
 				}
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.ExplainGroup(ctx, req)
 				if err != nil {
 					return err
 				}
-				text := advice.Within(a.tenant, cmp.Or(explainMoved(ctx, c, req, res.Verdict), res.Text))
-				if g := growthOf(ctx, c, args[0]); g != nil {
+				text := advice.Within(a.Tenant, cmp.Or(explainMoved(ctx, c, req, res.Verdict), res.Text))
+				if g := view.FetchGrowth(ctx, c, args[0]); g != nil {
 					text += "; partitions are being added: " + doctor.GrowthText(g)
 				}
-				t := newTable("VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS", "BLOCKED_BY", "BEHIND", "READY", "IN_FLIGHT", "RETRYING", "BLOCKED",
+				t := cli.NewTable("VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
+					"BLOCKED_BY", "BEHIND", "READY", "IN_FLIGHT", "RETRYING", "BLOCKED",
 					"WAITING", "TEXT", "DELAYED", "DEAD", "UNFINISHED")
-				t.add(res.Verdict, res.Address, res.Attempts, stamp(res.NotBeforeUnixMs), res.LeaseConsumer, stamp(res.LeaseDeadlineUnixMs), res.BlockedBy, res.Behind,
+				t.AddRow(res.Verdict, res.Address, res.Attempts, cli.Timestamp(res.NotBeforeUnixMs), res.LeaseConsumer,
+					cli.Timestamp(res.LeaseDeadlineUnixMs), res.BlockedBy, res.Behind,
 					res.Ready, res.InFlight, res.Retrying, res.BlockedMessages, res.WaitingReceives, text,
 					res.Account.GetDelayed(), res.Dead, res.Unfinished)
-				addDispatch(t, []*tierqv1.GroupAccount{res.Account})
-				t.terminal = &terminalView{
-					first: []string{"VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
+				view.AddDispatchColumns(t, []*tierqv1.GroupAccount{res.Account})
+				t.Terminal = &cli.TerminalView{
+					First: []string{"VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
 						"BLOCKED_BY", "BEHIND", "UNFINISHED", "READY", "IN_FLIGHT", "RETRYING", "DELAYED", "BLOCKED",
 						"DEAD"},
-					headers: map[string]string{"WAITING": "RECEIVES"},
+					Headers: map[string]string{"WAITING": "RECEIVES"},
 				}
-				return a.printOne(t)
+				return a.PrintOne(t)
 			})
 		},
 	}
 	c.Flags().StringVar(&key, "key", "",
 		"explain this key: its first message in a queue with key order, otherwise its limits")
-	in.add(c, "all; required with an address if the queue has several partitions")
+	in.Register(c, "all; required with an address if the queue has several partitions")
 	return c
 }
 
-func parseAddress(s string) (uint64, error) {
-	n, err := strconv.ParseUint(s, 10, 48)
-	if err != nil || n == 0 {
-		return 0, usagef("address %q: must be a number from 1", s)
-	}
-	return n, nil
-}
-
-func groupPause(a *app) *cobra.Command {
+func groupPause(a *cli.App) *cobra.Command {
 	return groupSwitch(a, "pause",
 		"pause delivery to a group; current leases and acks still work", (*client.Client).PauseGroup)
 }
 
-func groupResume(a *app) *cobra.Command {
+func groupResume(a *cli.App) *cobra.Command {
 	return groupSwitch(a, "resume", "resume delivery to a paused group", (*client.Client).ResumeGroup)
 }
 
-func groupSwitch(a *app, use, short string, do func(*client.Client, context.Context, string, string) (*tierqv1.Group, error)) *cobra.Command {
+func groupSwitch(
+	a *cli.App, use, short string, do func(*client.Client, context.Context, string, string) (*tierqv1.Group, error),
+) *cobra.Command {
 	return &cobra.Command{
 		Use:   use + " QUEUE GROUP",
 		Short: short,
-		Args:  groupArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		Args:  cli.GroupArgs,
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			g, err := do(c, ctx, args[0], args[1])
 			if err != nil {
 				return err
 			}
-			t := newTable("GROUP", "PAUSED", "CONFIG_VERSION")
-			t.add(g.Name, g.Config.GetPaused(), g.ConfigVersion)
-			return a.printOne(t)
+			t := cli.NewTable("GROUP", "PAUSED", "CONFIG_VERSION")
+			t.AddRow(g.Name, g.Config.GetPaused(), g.ConfigVersion)
+			return a.PrintOne(t)
 		}),
 	}
 }
 
-func groupLag(a *app) *cobra.Command {
+func groupLag(a *cli.App) *cobra.Command {
 	var split bool
 	c := &cobra.Command{
 		Use:   "lag QUEUE",
 		Short: "show each group's backlog (consumer lag)",
 		Long: "Show each group's backlog (consumer lag): its unfinished messages, and the age of the oldest message\n" +
 			"that it could have finished by now.\n\n" + accountHelp,
-		Args: queueArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		Args: cli.QueueArgs,
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			a.notePartialGroups(ctx, c, args[0], gs)
-			a.noteUnheardHomes(gs)
-			t := newTable("GROUP", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "WAITING", "OLDEST_ADDRESS", "OLDEST_AGE_MS", "PAUSED", "EXPORTS", "PARKED")
-			a.noteEstimates(gs)
-			gs = byPartition(t, gs, split)
+			notePartialGroups(ctx, a, c, args[0], gs)
+			view.NoteUnreachableHomes(a, gs)
+			t := cli.NewTable("GROUP", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "WAITING", "OLDEST_ADDRESS",
+				"OLDEST_AGE_MS", "PAUSED", "EXPORTS", "PARKED")
+			noteEstimates(a, gs)
+			gs = view.SplitByPartition(t, gs, split)
 			for _, g := range gs {
-				t.rows = append(t.rows, withPartition(g, split, g.Name, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.WaitingReceives, g.OldestAddress, g.OldestAgeMs, g.Config.GetPaused(), g.Exports, g.GetParked().GetName()))
+				t.Rows = append(t.Rows, view.WithPartition(g, split, g.Name, g.Unfinished, g.InFlight, g.Retrying,
+					g.Dead, g.WaitingReceives, g.OldestAddress, g.OldestAgeMs, g.Config.GetPaused(), g.Exports,
+					g.GetParked().GetName()))
 			}
-			addAccounts(t, gs, "GROUP", "PARTITION", "UNFINISHED")
-			return a.print(t)
+			view.AddStateColumns(t, gs, "GROUP", "PARTITION", "UNFINISHED")
+			return a.Print(t)
 		}),
 	}
 	splitFlag(c, &split)
 	return c
 }
 
-func groupConfigure(a *app) *cobra.Command {
-	var policy policyFlags
+func groupConfigure(a *cli.App) *cobra.Command {
+	var policy option.GroupFlags
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
@@ -198,22 +199,22 @@ func groupConfigure(a *app) *cobra.Command {
 			"group at the same time.\n\n" +
 			"--max-attempts and --dead-at-receive turn --unlimited-attempts off. --backoff, --backoff-factor and\n" +
 			"--backoff-cap clear --delays. To keep either option, give its flag too.",
-		Args: groupArgs,
+		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.check()); err != nil {
+			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.Check()); err != nil {
 				return err
 			}
 			if dryRun {
-				return a.tryFilter(cmd.Context(), args[0], policy.values.Filter)
+				return tryFilter(cmd.Context(), a, args[0], policy.Values.Filter)
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := findGroup(ctx, c, args[0], args[1])
 				if err != nil {
 					return err
 				}
 				wanted := func(have *tierqv1.Group) *tierqv1.GroupConfig {
 					want := proto.CloneOf(have.Config)
-					if policy.apply(want); have.Config.GetLimits() == nil && want.Limits.IsEmpty() {
+					if policy.Apply(want); have.Config.GetLimits() == nil && want.Limits.IsEmpty() {
 						want.Limits = nil
 					}
 					if have.Config.GetFilter() == nil && want.Filter.IsEmpty() {
@@ -226,20 +227,20 @@ func groupConfigure(a *app) *cobra.Command {
 				}
 				// A command that failed half way has changed only some partitions.
 				if changes(g) || slices.ContainsFunc(g.Partitions, changes) {
-					cleared := policy.apply(proto.CloneOf(g.Config))
+					cleared := policy.Apply(proto.CloneOf(g.Config))
 					if g, err = c.ConfigureGroup(ctx, args[0], args[1], wanted(g), g.ConfigVersion); err != nil {
 						return err
 					}
 					for _, d := range cleared {
-						a.complain(fmt.Sprintf("--%s is cleared, because it would override --%s",
+						a.Note(fmt.Sprintf("--%s is cleared, because it would override --%s",
 							definitions.Find(d.Option).Flag(), definitions.Find(d.Overrides).Flag()))
 					}
 				}
-				return a.printOptions(groupOptions(g))
+				return a.PrintVertical(groupOptions(g))
 			})
 		},
 	}
-	policy.add(c)
+	policy.Register(c)
 	dryRunFlag(c, &dryRun)
 	c.Flags().String("start", "", "refused here: use tierq group reset")
 	c.Flags().Uint64("home", 0, "refused here: use tierq group move")
@@ -249,11 +250,11 @@ func groupConfigure(a *app) *cobra.Command {
 // refusePlacement explains the two flags of `group create` that are no options: each has a command of its own.
 func refusePlacement(c *cobra.Command, queue, group string) error {
 	if f := c.Flags().Lookup("start"); f.Changed {
-		return usagef("--start is set at creation; %s moves the group there",
+		return cli.Usagef("--start is set at creation; %s moves the group there",
 			advice.Command("tierq group reset %s %s --start %s", queue, group, f.Value.String()))
 	}
 	if f := c.Flags().Lookup("home"); f.Changed {
-		return usagef("--home is set at creation; %s moves the group there",
+		return cli.Usagef("--home is set at creation; %s moves the group there",
 			advice.Command("tierq group move %s %s %s", queue, group, f.Value.String()))
 	}
 	return nil

@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 )
 
 const (
@@ -77,11 +79,11 @@ func (h heading) commandsOf(root *cobra.Command) (found []*cobra.Command) {
 func listCommands(parent *cobra.Command, some []*cobra.Command) (list string) {
 	width := 0
 	for _, c := range parent.Commands() {
-		width = max(width, len(listedName(c)))
+		width = max(width, len(cmdline.ListedName(c)))
 	}
 	for _, c := range some {
 		if !c.Hidden {
-			list += wrap(fmt.Sprintf("  %-*s  ", width, listedName(c)), c.Short)
+			list += wrap(fmt.Sprintf("  %-*s  ", width, cmdline.ListedName(c)), c.Short)
 		}
 	}
 	return list

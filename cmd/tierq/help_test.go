@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
 func typedHelp(t *testing.T, args ...string) string {
@@ -31,7 +33,7 @@ func commandsBelow(c *cobra.Command) []*cobra.Command {
 func TestHelpFitsEightyColumnsAndLosesNoWord(t *testing.T) {
 	t.Setenv("TIERQ_ADDR", "")
 	oneLine := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	for _, c := range commandsBelow((&app{}).rootCommand()) {
+	for _, c := range commandsBelow(rootCommand(&cli.App{})) {
 		help := typedHelp(t, append(strings.Fields(c.CommandPath())[1:], "--help")...)
 		for line := range strings.SplitSeq(help, "\n") {
 			assert.LessOrEqual(t, utf8.RuneCountInString(line), 80, "%s: %s", c.CommandPath(), line)
@@ -48,7 +50,7 @@ func TestHelpFitsEightyColumnsAndLosesNoWord(t *testing.T) {
 }
 
 func TestHelpHasAFirstStepAndEachCommandUnderOneHeading(t *testing.T) {
-	root := (&app{}).rootCommand()
+	root := rootCommand(&cli.App{})
 	root.InitDefaultHelpCmd()
 	var names, listed []string
 	for _, c := range root.Commands() {
@@ -84,7 +86,7 @@ func TestExamplesHaveRealFlagsAndArguments(t *testing.T) {
 			for i := range words {
 				words[i] = strings.Trim(words[i], `'"`)
 			}
-			c, rest, err := (&app{}).rootCommand().Find(words)
+			c, rest, err := rootCommand(&cli.App{}).Find(words)
 			require.NoError(t, err, line)
 			if path != "" {
 				require.Equal(t, "tierq "+path, c.CommandPath(), line)

@@ -5,45 +5,38 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/node"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func fleetHostCommand(a *app, join *cobra.Command) *cobra.Command {
-	return parent("host", "list, add, drain and remove hosts (brokers)", hostList(a), hostDescribe(a), hostToken(a),
-		join, hostDrain(a), hostRemove(a), hostPauseRepair(a))
+func fleetHostCommand(a *cli.App, join *cobra.Command) *cobra.Command {
+	return cmdline.Parent("host", "list, add, drain and remove hosts (brokers)", hostList(a), hostDescribe(a),
+		hostToken(a), join, hostDrain(a), hostRemove(a), hostPauseRepair(a))
 }
 
-func hostID(text string) (uint64, error) {
-	id, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || id == 0 {
-		return 0, usagef("host %q: must be a number from 1, as `tierq host list` shows", text)
-	}
-	return id, nil
-}
-
-func hostList(a *app) *cobra.Command {
+func hostList(a *cli.App) *cobra.Command {
 	var moves bool
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "list the hosts with their replica and leader counts",
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.ListHosts(ctx)
 			if err != nil {
 				return err
 			}
 			if moves {
-				return a.print(movesTable(l.Moves))
+				return a.Print(movesTable(l.Moves))
 			}
-			a.noteHosts(ctx, c)
-			return a.print(hostTable(l))
+			noteHosts(ctx, a, c)
+			return a.Print(hostTable(l))
 		}),
 	}
 	c.Flags().BoolVar(&moves, "moves", false,
@@ -51,16 +44,16 @@ func hostList(a *app) *cobra.Command {
 	return c
 }
 
-func hostDescribe(a *app) *cobra.Command {
+func hostDescribe(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe HOST",
 		Short: "show one host's role, state, replicas and addresses",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := hostID(args[0])
+			id, err := cli.ParseHostID(args[0])
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				l, err := c.ListHosts(ctx)
 				if err != nil {
 					return err
@@ -69,25 +62,26 @@ func hostDescribe(a *app) *cobra.Command {
 				if len(l.Hosts) == 0 {
 					return code.New(code.UnknownHost, "")
 				}
-				a.noteHosts(ctx, c)
-				return a.printOptions(hostTable(l))
+				noteHosts(ctx, a, c)
+				return a.PrintVertical(hostTable(l))
 			})
 		},
 	}
 }
 
 // noteHosts says on stderr which hosts are in trouble.
-func (a *app) noteHosts(ctx context.Context, c *client.Client) {
-	st := a.noteOldList(ctx, c)
-	a.noteHealth(st)
-	a.notePorts(st)
-	a.noteReturns(st)
+func noteHosts(ctx context.Context, a *cli.App, c *client.Client) {
+	st := a.NoteStaleCatalog(ctx, c)
+	noteHealth(a, st)
+	notePorts(a, st)
+	noteColdCatchUp(a, st)
 }
 
-func hostTable(l *tierqv1.ListHostsResponse) *table {
-	t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
+func hostTable(l *tierqv1.ListHostsResponse) *cli.Table {
+	t := cli.NewTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER",
+		"RAFT")
 	for _, h := range l.Hosts {
-		t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain,
+		t.AddRow(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain,
 			h.Api, h.Peer, h.Raft)
 	}
 	addColdBehind(t, l.Hosts)
@@ -97,11 +91,11 @@ func hostTable(l *tierqv1.ListHostsResponse) *table {
 }
 
 // addColdBehind adds a column while cold replicas of some host catch up.
-func addColdBehind(t *table, hosts []*tierqv1.FleetHost) {
+func addColdBehind(t *cli.Table, hosts []*tierqv1.FleetHost) {
 	if slices.ContainsFunc(hosts, func(h *tierqv1.FleetHost) bool { return h.ColdBehind > 0 || h.ColdComparing }) {
-		t.columns = append(t.columns, "COLD_BEHIND")
+		t.Columns = append(t.Columns, "COLD_BEHIND")
 		for i, h := range hosts {
-			t.rows[i] = append(t.rows[i], h.ColdBehind)
+			t.Rows[i] = append(t.Rows[i], h.ColdBehind)
 		}
 	}
 }
@@ -116,19 +110,19 @@ func movingFrom(moves []*tierqv1.ReplicaMove, host uint64) (n int) {
 	return n
 }
 
-func movesTable(moves []*tierqv1.ReplicaMove) *table {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "FROM", "TO", "STEP", "WHY", "REASON", "TENANT")
+func movesTable(moves []*tierqv1.ReplicaMove) *cli.Table {
+	t := cli.NewTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "FROM", "TO", "STEP", "WHY", "REASON", "TENANT")
 	for _, m := range moves {
 		name := m.Queue
 		if name == "" {
 			name = "(catalog)"
 		}
-		t.add(name, m.Partition, m.Shard, m.Replica, m.FromHost, m.ToHost, m.Step, m.Why, m.Reason, m.Tenant)
+		t.AddRow(name, m.Partition, m.Shard, m.Replica, m.FromHost, m.ToHost, m.Step, m.Why, m.Reason, m.Tenant)
 	}
 	return t
 }
 
-func hostToken(a *app) *cobra.Command {
+func hostToken(a *cli.App) *cobra.Command {
 	var ttl time.Duration
 	var file string
 	c := &cobra.Command{
@@ -136,11 +130,11 @@ func hostToken(a *app) *cobra.Command {
 		Short: "create a single-use join token for a new host; the token is shown only once",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if ttl <= 0 || ttl > 7*24*time.Hour {
-				return usagef("--ttl %v: use up to 168h", ttl)
+				return cli.Usagef("--ttl %v: use up to 168h", ttl)
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				var expires time.Time
-				shown, err := a.keepToken(file, func() (string, error) {
+				shown, err := a.IssueToken(file, func() (string, error) {
 					res, err := c.CreateJoinToken(ctx, uint64(ttl.Milliseconds()))
 					expires = time.UnixMilli(int64(res.GetExpiresMs()))
 					return res.GetToken(), err
@@ -148,9 +142,9 @@ func hostToken(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := newTable("TOKEN", "EXPIRES")
-				t.add(shown, expires.UTC().Format(time.RFC3339))
-				return a.printOne(t)
+				t := cli.NewTable("TOKEN", "EXPIRES")
+				t.AddRow(shown, expires.UTC().Format(time.RFC3339))
+				return a.PrintOne(t)
 			})
 		},
 	}
@@ -160,7 +154,7 @@ func hostToken(a *app) *cobra.Command {
 	return c
 }
 
-func hostJoin(a *app) *cobra.Command {
+func hostJoin(a *cli.App) *cobra.Command {
 	var path, token, tokenFile string
 	c := &cobra.Command{
 		Use:   "join --config FILE --token TOKEN",
@@ -170,30 +164,30 @@ func hostJoin(a *app) *cobra.Command {
 			"no change. Afterwards, start the host with `tierq serve` or `tierq witness`.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" {
-				return usagef("give --config: the YAML file of the new host")
+				return cli.Usagef("give --config: the YAML file of the new host")
 			}
 			token, err := joinToken(token, tokenFile)
 			if err != nil {
 				return err
 			}
-			a.warnOfOpenSecret("--token-file", tokenFile)
+			a.WarnIfReadable("--token-file", tokenFile)
 			cfg, err := node.LoadConfig(path)
 			if err != nil {
 				return configError(err)
 			}
 			log, err := node.NewLogger(cfg.Log)
 			if err != nil {
-				return usagef("%s: log: %q is not a level: use debug, info, warn or error", path, cfg.Log)
+				return cli.Usagef("%s: log: %q is not a level: use debug, info, warn or error", path, cfg.Log)
 			}
 			defer func() { _ = log.Sync() }()
-			ctx, cancel := context.WithTimeout(cmd.Context(), a.tryFor(30*time.Second))
+			ctx, cancel := context.WithTimeout(cmd.Context(), a.TimeoutOr(30*time.Second))
 			defer cancel()
 			if err := hostError(node.Join(ctx, cfg, token, log)); err != nil {
-				return ifCancelled(err, "host %d may have joined: repeat the command", cfg.Host)
+				return cli.OnCancel(err, "host %d may have joined: repeat the command", cfg.Host)
 			}
-			t := newTable("HOST", "RESULT", "NEXT")
-			t.add(cfg.Host, "joined", "tierq "+commandOf(cfg.Self().Role)+" --config "+path)
-			return a.printOne(t)
+			t := cli.NewTable("HOST", "RESULT", "NEXT")
+			t.AddRow(cfg.Host, "joined", "tierq "+commandOf(cfg.Self().Role)+" --config "+path)
+			return a.PrintOne(t)
 		},
 	}
 	c.Flags().StringVar(&path, "config", "", "configuration file (YAML) of the new host")
@@ -206,19 +200,19 @@ func hostJoin(a *app) *cobra.Command {
 func joinToken(token, path string) (string, error) {
 	switch {
 	case (token == "") == (path == ""):
-		return "", usagef("give either --token or --token-file: `tierq host token --file join.token` creates such a " +
-			"file")
+		return "", cli.Usagef("give either --token or --token-file: `tierq host token --file join.token` creates " +
+			"such a file")
 	case token != "":
 		return token, nil
 	}
 	token, err := node.ReadJoinToken(path)
 	if err != nil {
-		return "", usagef("--token-file: %v", err)
+		return "", cli.Usagef("--token-file: %v", err)
 	}
 	return token, nil
 }
 
-func hostDrain(a *app) *cobra.Command {
+func hostDrain(a *cli.App) *cobra.Command {
 	var cancel, noWait bool
 	c := &cobra.Command{
 		Use:   "drain HOST",
@@ -227,19 +221,19 @@ func hostDrain(a *app) *cobra.Command {
 			"continues in the fleet if this command ends; run the command again to see the progress. The exit\n" +
 			"code is 4 if --timeout (default 1h) ends first.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := hostID(args[0])
+			id, err := cli.ParseHostID(args[0])
 			if err != nil {
 				return err
 			}
-			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
+			return a.WithClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				if err := c.DrainHost(ctx, id, cancel); err != nil {
 					return err
 				}
 				if cancel || noWait {
-					return ifCancelled(a.printDrain(ctx, c, id),
+					return cli.OnCancel(printDrain(ctx, a, c, id),
 						"the fleet has applied the change: see `tierq host list`")
 				}
-				return a.awaitDrain(ctx, c, id)
+				return awaitDrain(ctx, a, c, id)
 			})
 		},
 	}
@@ -249,10 +243,8 @@ func hostDrain(a *app) *cobra.Command {
 	return c
 }
 
-const drainPause = 500 * time.Millisecond
-
 // awaitDrain says what is left whenever that changes, until nothing is.
-func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error {
+func awaitDrain(ctx context.Context, a *cli.App, c *client.Client, id uint64) error {
 	said := fmt.Sprintf("the drain of host %d has begun", id)
 	for {
 		l, err := c.ListHosts(ctx)
@@ -263,17 +255,17 @@ func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error
 			text, left := drainProgress(l, id)
 			if text != said {
 				said = text
-				fmt.Fprintln(a.err, text)
+				fmt.Fprintln(a.Err, text)
 			}
 			if !left {
-				return ifCancelled(a.printDrain(ctx, c, id), "host %d is drained", id)
+				return cli.OnCancel(printDrain(ctx, a, c, id), "host %d is drained", id)
 			}
 		}
 		select {
 		case <-ctx.Done():
-			return checkFailedf("%s: it continues in the fleet; run `tierq host drain %d` again to "+
+			return cli.CheckFailedf("%s: it continues in the fleet; run `tierq host drain %d` again to "+
 				"watch", said, id)
-		case <-time.After(drainPause):
+		case <-time.After(cli.PollInterval):
 		}
 	}
 }
@@ -298,21 +290,21 @@ func drainProgress(l *tierqv1.ListHostsResponse, id uint64) (text string, left b
 	return text, h.Replicas > 0
 }
 
-func (a *app) printDrain(ctx context.Context, c *client.Client, id uint64) error {
+func printDrain(ctx context.Context, a *cli.App, c *client.Client, id uint64) error {
 	l, err := c.ListHosts(ctx)
 	if err != nil {
 		return err
 	}
-	t := newTable("HOST", "STATE", "REPLICAS", "LEADERS", "MOVING")
+	t := cli.NewTable("HOST", "STATE", "REPLICAS", "LEADERS", "MOVING")
 	for _, h := range l.Hosts {
 		if h.Id == id {
-			t.add(h.Id, h.State, h.Replicas, h.Leaders, movingFrom(l.Moves, id))
+			t.AddRow(h.Id, h.State, h.Replicas, h.Leaders, movingFrom(l.Moves, id))
 		}
 	}
-	return a.print(t)
+	return a.Print(t)
 }
 
-func hostRemove(a *app) *cobra.Command {
+func hostRemove(a *cli.App) *cobra.Command {
 	var lost bool
 	c := &cobra.Command{
 		Use:   "remove HOST",
@@ -323,22 +315,22 @@ func hostRemove(a *app) *cobra.Command {
 			"replicas and a witness can lose messages: if the other full replica is behind, whatever only the\n" +
 			"lost host stored is gone. Check DATA_COPIES in `tierq leader get QUEUE` first.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := hostID(args[0])
+			id, err := cli.ParseHostID(args[0])
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				removed, err := c.RemoveHost(ctx, id, lost)
 				if err != nil {
 					return err
 				}
-				t := newTable("HOST", "RESULT")
+				t := cli.NewTable("HOST", "RESULT")
 				if removed {
-					t.add(id, "removed")
+					t.AddRow(id, "removed")
 				} else {
-					t.add(id, "being-replaced")
+					t.AddRow(id, "being-replaced")
 				}
-				return a.printOne(t)
+				return a.PrintOne(t)
 			})
 		},
 	}
@@ -346,7 +338,7 @@ func hostRemove(a *app) *cobra.Command {
 	return c
 }
 
-func rebalanceCommand(a *app) *cobra.Command {
+func rebalanceCommand(a *cli.App) *cobra.Command {
 	var dryRun, noWait bool
 	c := &cobra.Command{
 		Use:   "rebalance",
@@ -356,15 +348,15 @@ func rebalanceCommand(a *app) *cobra.Command {
 			"Only a few moves run at once, and the command starts the next ones as they finish. If the command\n" +
 			"ends early, the started moves still finish; run the command again for the rest.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
+			return a.WithClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				plan, err := c.Rebalance(ctx, true)
 				if err != nil {
-					return ifCancelled(err, "no move was started")
+					return cli.OnCancel(err, "no move was started")
 				}
-				if err := a.print(rebalanceTable(plan)); err != nil || dryRun {
+				if err := a.Print(rebalanceTable(plan)); err != nil || dryRun {
 					return err
 				}
-				return ifCancelled(a.rebalance(ctx, c, noWait),
+				return cli.OnCancel(rebalance(ctx, a, c, noWait),
 					"the started moves continue in the fleet: run `tierq rebalance` again for the rest")
 			})
 		},
@@ -374,32 +366,32 @@ func rebalanceCommand(a *app) *cobra.Command {
 	return c
 }
 
-func rebalanceTable(p *tierqv1.RebalanceResponse) *table {
-	t := newTable("MOVES", "QUEUE", "PARTITION", "SHARD", "FROM", "TO", "TENANT")
+func rebalanceTable(p *tierqv1.RebalanceResponse) *cli.Table {
+	t := cli.NewTable("MOVES", "QUEUE", "PARTITION", "SHARD", "FROM", "TO", "TENANT")
 	for _, m := range p.Moves {
-		t.add("replica", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
+		t.AddRow("replica", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
 	}
 	for _, m := range p.Leaders {
-		t.add("leader", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
+		t.AddRow("leader", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
 	}
 	return t
 }
 
 // rebalance begins moves until none is left, then moves the leaders.
-func (a *app) rebalance(ctx context.Context, c *client.Client, noWait bool) error {
+func rebalance(ctx context.Context, a *cli.App, c *client.Client, noWait bool) error {
 	said := ""
 	const goOn = ": run `tierq rebalance` again to continue"
 	for {
 		plan, err := c.Rebalance(ctx, false)
 		if err != nil {
-			if said != "" && !isCancelled(ctx) { // A cancel has its own words.
-				a.complain(said + goOn)
+			if said != "" && !cli.IsCancelled(ctx) { // A cancel has its own words.
+				a.Note(said + goOn)
 			}
 			return err
 		}
 		if text := fmt.Sprintf("%d replicas are moving, %d are left to move", plan.UnderWay, len(plan.Moves)-int(plan.Started)); text != said {
 			said = text
-			fmt.Fprintln(a.err, text)
+			fmt.Fprintln(a.Err, text)
 		}
 		switch {
 		case noWait:
@@ -409,8 +401,8 @@ func (a *app) rebalance(ctx context.Context, c *client.Client, noWait bool) erro
 		}
 		select {
 		case <-ctx.Done():
-			return checkFailed(said + goOn)
-		case <-time.After(drainPause):
+			return cli.CheckFailed(said + goOn)
+		case <-time.After(cli.PollInterval):
 		}
 	}
 }
@@ -426,7 +418,7 @@ func moveLeaders(ctx context.Context, c *client.Client, moves []*tierqv1.LeaderM
 
 // fleetCommands returns the top-level commands status, host, rebalance, replicate, leader and events. The caller
 // supplies join, the subcommand `host join`, because that command belongs to package server.
-func fleetCommands(a *app, join *cobra.Command) []*cobra.Command {
+func fleetCommands(a *cli.App, join *cobra.Command) []*cobra.Command {
 	return []*cobra.Command{
 		statusCommand(a),
 		fleetHostCommand(a, join),

@@ -7,12 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func hostPauseRepair(a *app) *cobra.Command {
+func hostPauseRepair(a *cli.App) *cobra.Command {
 	var d time.Duration
 	var cancel bool
 	c := &cobra.Command{
@@ -23,30 +24,30 @@ func hostPauseRepair(a *app) *cobra.Command {
 			"hosts. A pause keeps this host's replicas in place. Moves that have already started continue. A new\n" +
 			"pause replaces the previous one.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := hostID(args[0])
+			id, err := cli.ParseHostID(args[0])
 			switch {
 			case err != nil:
 				return err
 			case cancel == cmd.Flags().Changed("for"):
-				return usagef("give either --for DURATION, such as 2h, or --cancel")
+				return cli.Usagef("give either --for DURATION, such as 2h, or --cancel")
 			case !cancel && (d < time.Second || d > api.MaxRepairPause):
-				return usagef("--for %v: use 1s to 30d", d)
+				return cli.Usagef("--for %v: use 1s to 30d", d)
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.PauseRepair(ctx, id, d)
 				if err != nil {
 					return err
 				}
 				if res.RepairAfterMs == 0 {
-					a.complain("no host's configuration sets repair_after, so automatic repair is off anyway")
+					a.Note("no host's configuration sets repair_after, so automatic repair is off anyway")
 				}
-				t := newTable("HOST", "RESULT", "UNTIL")
+				t := cli.NewTable("HOST", "RESULT", "UNTIL")
 				if cancel {
-					t.add(id, "not-paused", "")
+					t.AddRow(id, "not-paused", "")
 				} else {
-					t.add(id, "paused", time.UnixMilli(int64(res.UntilUnixMs)).UTC().Format(time.RFC3339))
+					t.AddRow(id, "paused", time.UnixMilli(int64(res.UntilUnixMs)).UTC().Format(time.RFC3339))
 				}
-				return a.printOne(t)
+				return a.PrintOne(t)
 			})
 		},
 	}
@@ -56,11 +57,11 @@ func hostPauseRepair(a *app) *cobra.Command {
 }
 
 // addRepairs adds three columns while some host has a repair or a pause.
-func addRepairs(t *table, l *tierqv1.ListHostsResponse) {
+func addRepairs(t *cli.Table, l *tierqv1.ListHostsResponse) {
 	if len(l.Repairs) == 0 {
 		return
 	}
-	t.columns = append(t.columns, "REPAIR", "REPAIR_IN", "RETIRED")
+	t.Columns = append(t.Columns, "REPAIR", "REPAIR_IN", "RETIRED")
 	for i, h := range l.Hosts {
 		state, in := "", ""
 		if at := slices.IndexFunc(l.Repairs, func(r *tierqv1.HostRepair) bool { return r.Host == h.Id }); at >= 0 {
@@ -68,6 +69,6 @@ func addRepairs(t *table, l *tierqv1.ListHostsResponse) {
 				in = (time.Duration(l.Repairs[at].InMs) * time.Millisecond).Round(time.Second).String()
 			}
 		}
-		t.rows[i] = append(t.rows[i], state, in, h.RetiredReplicas)
+		t.Rows[i] = append(t.Rows[i], state, in, h.RetiredReplicas)
 	}
 }

@@ -5,13 +5,15 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
 // untilHangup returns a context that also ends with SIGHUP, so that a host whose terminal closes still hands over. The
 // signal stays caught for the rest of the process, because the kernel and the shell may each send it. Under nohup it
 // stays ignored.
-func (a *app) untilHangup(ctx context.Context) context.Context {
-	if !a.ownsProcess || signal.Ignored(syscall.SIGHUP) {
+func untilHangup(ctx context.Context, a *cli.App) context.Context {
+	if !a.OwnsProcess || signal.Ignored(syscall.SIGHUP) {
 		return ctx
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/cmd/tierq/internal/fleetdir"
 	"github.com/tierq/tierq/internal/advice"
 )
@@ -33,7 +35,7 @@ func (f *initFlags) register(c *cobra.Command, withHosts bool) *cobra.Command {
 	return c
 }
 
-func initCommand(a *app) *cobra.Command {
+func initCommand(a *cli.App) *cobra.Command {
 	var f initFlags
 	c := f.register(&cobra.Command{
 		Use:   "init --full NAME,NAME --witness NAME",
@@ -45,9 +47,9 @@ func initCommand(a *app) *cobra.Command {
 			"localhost, the hosts run on this machine, directly from their folders.",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && strings.Contains(args[0], ".") || len(args) > 1 {
-				return usagef("name the hosts by their roles, as in --full q1,q2 --witness q3")
+				return cli.Usagef("name the hosts by their roles, as in --full q1,q2 --witness q3")
 			}
-			return cmp.Or(noUnknownCommand(c, args), checkDirectories(c, nil))
+			return cmp.Or(cmdline.NoUnknownCommand(c, args), cmdline.CheckDirectories(c, nil))
 		},
 		RunE: func(*cobra.Command, []string) error {
 			dir := fleetdir.Dir(f.dir)
@@ -62,7 +64,7 @@ func initCommand(a *app) *cobra.Command {
 					steps = append(steps, startOf(dir, h))
 				}
 			}
-			return a.printInit(dir, hosts, append(steps, shellLine(".", runnable(dir.Path("operator", "env"))),
+			return printInit(a, dir, hosts, append(steps, shellLine(".", runnable(dir.Path("operator", "env"))),
 				"tierq queue create orders", "tierq send orders hello"))
 		},
 	}, true)
@@ -70,7 +72,7 @@ func initCommand(a *app) *cobra.Command {
 	return c
 }
 
-func initAdd(a *app) *cobra.Command {
+func initAdd(a *cli.App) *cobra.Command {
 	var f initFlags
 	return f.register(&cobra.Command{
 		Use:   "add (--full NAME | --witness NAME)",
@@ -93,12 +95,12 @@ func initAdd(a *app) *cobra.Command {
 			} else {
 				steps = append(steps, shellLine(deployOf(dir), "--package", "tierq.deb", h.Folder))
 			}
-			return a.printInit(dir, []fleetdir.Host{h}, append(steps, "tierq rebalance"))
+			return printInit(a, dir, []fleetdir.Host{h}, append(steps, "tierq rebalance"))
 		},
 	}, true)
 }
 
-func initRenew(a *app) *cobra.Command {
+func initRenew(a *cli.App) *cobra.Command {
 	var f initFlags
 	var step string
 	c := f.register(&cobra.Command{
@@ -117,13 +119,13 @@ func initRenew(a *app) *cobra.Command {
 				return initError(err)
 			}
 			if extended || step != "" && fleetdir.CAStep(step) != fleetdir.SwitchCA {
-				a.complain("the CA's certificate has changed too: give " + dir.Path("client", "ca.pem") + " to all clients")
+				a.Note("the CA's certificate has changed too: give " + dir.Path("client", "ca.pem") + " to all clients")
 			}
 			steps := []string{shellLine(deployOf(dir), "--certificates"), "tierq doctor"}
 			if hosts[0].Local() {
 				steps = steps[1:]
 			}
-			return a.printInit(dir, hosts, steps)
+			return printInit(a, dir, hosts, steps)
 		},
 	}, false)
 	c.Flags().StringVar(&step, "new-ca", "", "step of replacing the CA: add, switch or drop")
@@ -132,21 +134,21 @@ func initRenew(a *app) *cobra.Command {
 
 func initError(err error) error {
 	if _, refused := errors.AsType[fleetdir.InputError](err); refused {
-		return usagef("%v", err)
+		return cli.Usagef("%v", err)
 	}
 	return err
 }
 
 // printInit prints the hosts, and the next steps unless a script reads the output.
-func (a *app) printInit(dir fleetdir.Dir, hosts []fleetdir.Host, steps []string) error {
-	t := newTable("HOST", "ROLE", "API", "FOLDER", "CERTIFICATE_EXPIRES")
+func printInit(a *cli.App, dir fleetdir.Dir, hosts []fleetdir.Host, steps []string) error {
+	t := cli.NewTable("HOST", "ROLE", "API", "FOLDER", "CERTIFICATE_EXPIRES")
 	for _, h := range hosts {
-		t.add(h.ID, h.Role, h.API, dir.Path("hosts", h.Folder), h.Expires().UTC().Format(time.DateOnly))
+		t.AddRow(h.ID, h.Role, h.API, dir.Path("hosts", h.Folder), h.Expires().UTC().Format(time.DateOnly))
 	}
-	if err := a.print(t); err != nil || a.json {
+	if err := a.Print(t); err != nil || a.JSON {
 		return err
 	}
-	_, err := fmt.Fprintf(plainWriter(a.out), "\nNext steps:\n  %s\n", strings.Join(steps, "\n  "))
+	_, err := fmt.Fprintf(cli.PlainWriter(a.Out), "\nNext steps:\n  %s\n", strings.Join(steps, "\n  "))
 	return err
 }
 

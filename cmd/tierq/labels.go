@@ -4,13 +4,15 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
 // labelTable lists labels by key. Both columns are quoted, because a label may hold blanks and line ends.
-func labelTable(labels map[string]string) *table {
-	t := newTable("LABEL", "VALUE")
+func labelTable(labels map[string]string) *cli.Table {
+	t := cli.NewTable("LABEL", "VALUE")
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		t.add(strconv.Quote(key), strconv.Quote(labels[key]))
+		t.AddRow(strconv.Quote(key), strconv.Quote(labels[key]))
 	}
 	return t
 }

@@ -12,6 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
 // ownsProcess is false in tests, which run commands beside hosts in one process.
@@ -30,23 +32,23 @@ func main() {
 // run executes one command line. It ends when ctx does.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if _, safe := stderr.(*os.File); !safe {
-		stderr = newLockedWriter(stderr)
+		stderr = cli.NewLockedWriter(stderr)
 	}
-	a := &app{in: stdin, out: stdout, err: plainWriter(stderr), screen: stderr}
-	a.outIsTerminal, a.ownsProcess = isTerminal(stdout), ownsProcess
-	return a.execute(ctx, args)
+	a := &cli.App{In: stdin, Out: stdout, Err: cli.PlainWriter(stderr), Screen: stderr}
+	a.OutIsTerminal, a.OwnsProcess = cli.IsTerminal(stdout), ownsProcess
+	return execute(ctx, a, args)
 }
 
-func (a *app) execute(ctx context.Context, args []string) int {
-	a.line = args
-	root := a.rootCommand()
+func execute(ctx context.Context, a *cli.App, args []string) int {
+	a.Args = args
+	root := rootCommand(a)
 	root.SetArgs(args)
-	root.SetIn(a.in)
-	root.SetErr(a.err)
+	root.SetIn(a.In)
+	root.SetErr(a.Err)
 	c, err := root.ExecuteContextC(ctx)
-	defer a.flushOutput()
-	if isCancelled(ctx) {
-		return a.exitCancelled(c, err)
+	defer a.FlushOutput()
+	if cli.IsCancelled(ctx) {
+		return exitCancelled(a, c, err)
 	}
-	return a.exit(c, err)
+	return exit(a, c, err)
 }

@@ -13,12 +13,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
 // The build tag keeps this command, and the Markdown renderer that it needs, out of the shipped program.
 func init() { commands = append(commands, manualsCommand) }
 
-func manualsCommand(*app) *cobra.Command {
+func manualsCommand(*cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:    "write-manuals DIR",
 		Short:  "write the man pages and the shells' completions of a release",

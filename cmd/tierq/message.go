@@ -13,12 +13,14 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/bulk"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/client"
 )
 
-func messageCommand(a *app) *cobra.Command {
-	return parent("message", "retry, remove, dead-letter or recover selected messages of a group",
+func messageCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("message", "retry, remove, dead-letter or recover selected messages of a group",
 		actCommand(a, tierqv1.Act_ACT_RETRY, "retry", "retry messages now, without waiting for their backoff",
 			"This does not count as an attempt. A selected dead letter is redriven.\n"+
 				"A hold on the key or the group stays, and is reported."),
@@ -29,7 +31,7 @@ func messageCommand(a *app) *cobra.Command {
 		recoverCommand(a))
 }
 
-func recoverCommand(a *app) *cobra.Command {
+func recoverCommand(a *cli.App) *cobra.Command {
 	c := actCommand(a, tierqv1.Act_ACT_RECOVER, "recover",
 		"deliver messages that matched no filter when they were published", "")
 	c.Long = "Deliver messages that matched no group's filter when they were published, if this group's filter\n" +
@@ -43,10 +45,10 @@ func recoverCommand(a *app) *cobra.Command {
 	return c
 }
 
-func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Command {
+func actCommand(a *cli.App, act tierqv1.Act, verb, short, more string) *cobra.Command {
 	req := &tierqv1.ActOnMessagesRequest{Act: act}
 	var which queryFlags
-	var in partitionFlag
+	var in cli.PartitionFlag
 	var all bool
 	c := &cobra.Command{
 		Use:   verb + " QUEUE [ADDRESS...]",
@@ -57,21 +59,21 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 			"a consumer is skipped and reported, unless you give --take-held.\nThe column LEASED counts the skipped " +
 			"messages; a pipe and --json call that column HELD.",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			req.Queue, req.Partition = args[0], in.given
+			req.Queue, req.Partition = args[0], in.Number
 			req.Query, err = which.query(cmd)
-			switch err = cmp.Or(checkNames(req.Queue, req.Group), err); {
+			switch err = cmp.Or(cli.CheckQueueAndGroup(req.Queue, req.Group), err); {
 			case err != nil:
 				return err
 			case len(args) > 1 && (all || req.Query != nil):
-				return usagef("addresses cannot be combined with --all or with flags that select messages")
+				return cli.Usagef("addresses cannot be combined with --all or with flags that select messages")
 			case len(args) == 1 && !all && req.Query == nil:
-				return usagef("name addresses, select messages with flags such as --key, or give --all")
+				return cli.Usagef("name addresses, select messages with flags such as --key, or give --all")
 			}
 			calls, err := actCalls(req, args[1:])
 			if err != nil {
 				return err
 			}
-			return a.act(cmd.Context(), calls)
+			return runBulk(cmd.Context(), a, calls)
 		},
 	}
 	fs := c.Flags()
@@ -83,7 +85,7 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 	if act == tierqv1.Act_ACT_BURY {
 		fs.StringVar(&req.Reason, "why", "", "reason to record on the dead letters (default \"buried by an operator\")")
 	}
-	in.add(c, "all; an address needs a partition if the queue has several")
+	in.Register(c, "all; an address needs a partition if the queue has several")
 	which.add(c)
 	return c
 }
@@ -101,22 +103,23 @@ func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierq
 		if req.Partition != nil {
 			partition = int64(*req.Partition)
 		}
-		if at := new(cursor); at.Set(word) == nil && at.dueMs == 0 && (req.Partition == nil ||
-			*req.Partition == at.partition) {
-			partition, address = int64(at.partition), at.address
+		if at := new(cli.Cursor); at.Set(word) == nil && at.DueMs == 0 && (req.Partition == nil ||
+			*req.Partition == at.Partition) {
+			partition, address = int64(at.Partition), at.Address
 		} else {
 			address, err = strconv.ParseUint(word, 10, 64)
 		}
 		if err != nil || address == 0 {
-			return nil, usagef("address %.80q: must be a number from 1, or PARTITION:ADDRESS without --partition", word)
+			return nil, cli.Usagef("address %.80q: must be a number from 1, or PARTITION:ADDRESS without --partition",
+				word)
 		}
 		byPartition[partition] = append(byPartition[partition], address)
 	}
 	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
 		named := slices.Compact(slices.Sorted(slices.Values(byPartition[p])))
-		for part := range slices.Chunk(named, maxPage) {
+		for part := range slices.Chunk(named, cli.MaxPage) {
 			one := proto.CloneOf(req)
-			if len(named) > maxPage {
+			if len(named) > cli.MaxPage {
 				one.ToAddress = named[len(named)-1] // keeps the keys closed between the calls
 			}
 			if one.Addresses = part; p != unnamed {
@@ -128,57 +131,35 @@ func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierq
 	return calls, nil
 }
 
-// sumActs makes the calls, each to its end. After an error the sums are those of the calls until then.
-func (a *app) sumActs(ctx context.Context,
-	calls []*tierqv1.ActOnMessagesRequest) (*tierqv1.ActOnMessagesResponse, error) {
-	sum := &tierqv1.ActOnMessagesResponse{}
-	err := a.inSteps(ctx, func(ctx context.Context, c *client.Client) (bool, float64, string, error) {
-		req := calls[0]
-		res, err := c.ActOnMessages(ctx, req)
-		if err != nil {
-			return false, 0, "", err
-		}
-		sum.Matched, sum.Changed, sum.Held = sum.Matched+res.Matched, sum.Changed+res.Changed, sum.Held+res.Held
-		sum.HeldMessages = append(sum.HeldMessages, res.HeldMessages...)
-		sum.AddHolds(res.Holds...)
-		req.FromPartition, req.FromAddress, req.ToAddress = res.NextPartition, res.NextAddress, res.ToAddress
-		if res.NextAddress == 0 {
-			calls = calls[1:]
-		}
-		return len(calls) > 0, res.Progress, fmt.Sprintf("%d matched", sum.Matched), nil
-	})
-	return sum, err
-}
-
-// act makes the calls, and prints the sums.
-func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) error {
+// runBulk makes the calls, and prints the sums.
+func runBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest) error {
 	first := calls[0]
-	sum, err := a.sumActs(ctx, calls)
+	sum, err := bulk.Run(ctx, a, calls)
 	if err != nil && sum.Matched == 0 {
 		return err
 	}
 	if err == nil {
-		defer a.noteUnreached(ctx, calls, sum.Matched)
+		defer noteMovedAfterBulk(ctx, a, calls, sum.Matched)
 	}
-	t := newTable("MATCHED", "CHANGED", "HELD")
-	t.terminal = &terminalView{headers: map[string]string{"HELD": "LEASED"}}
+	t := cli.NewTable("MATCHED", "CHANGED", "HELD")
+	t.Terminal = &cli.TerminalView{Headers: map[string]string{"HELD": "LEASED"}}
 	if first.DryRun {
-		t.columns[1] = "WOULD_CHANGE"
+		t.Columns[1] = "WOULD_CHANGE"
 	}
-	t.add(sum.Matched, sum.Changed, sum.Held)
+	t.AddRow(sum.Matched, sum.Changed, sum.Held)
 	if len(sum.Holds) > 0 {
-		t.also("on_hold", true)
-		defer a.noteHolds(first, sum.Holds)
+		t.AddJSONField("on_hold", true)
+		defer bulk.NoteHolds(a, first, sum.Holds)
 	}
 	left := nameHeld(t, sum)
-	if printErr := a.printOne(t); err != nil {
-		a.complain("the command did not finish: repeat it")
+	if printErr := a.PrintOne(t); err != nil {
+		a.Note("the command did not finish: repeat it")
 		return errors.Join(printErr, err)
 	} else if printErr != nil || left == nil {
 		return printErr
 	}
 	if first.DryRun || first.Act == tierqv1.Act_ACT_RETRY { // A held message is being tried already.
-		a.complain(left.Error())
+		a.Note(left.Error())
 		return nil
 	}
 	return left
@@ -188,7 +169,7 @@ func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) er
 const heldNamed = 5
 
 // nameHeld adds the held messages to the JSON of a table, and returns the sentence about them.
-func nameHeld(t *table, sum *tierqv1.ActOnMessagesResponse) error {
+func nameHeld(t *cli.Table, sum *tierqv1.ActOnMessagesResponse) error {
 	if sum.Held == 0 {
 		return nil
 	}
@@ -208,15 +189,15 @@ func nameHeld(t *table, sum *tierqv1.ActOnMessagesResponse) error {
 			names = append(names, fmt.Sprintf("%d:%d is leased to %s", m.Partition, m.Address, holder))
 		}
 	}
-	if t.also("held_messages", list); sum.Held > heldNamed {
+	if t.AddJSONField("held_messages", list); sum.Held > heldNamed {
 		names = append(names, fmt.Sprintf("and %d more are leased", sum.Held-heldNamed))
 	}
-	return checkFailed(strings.Join(names, ", ") + ": --take-held includes leased messages")
+	return cli.CheckFailed(strings.Join(names, ", ") + ": --take-held includes leased messages")
 }
 
 // messageCommands returns the top-level commands send, receive, work, settle, browse, lookup, message, dead, delayed
 // and schedule.
-func messageCommands(a *app) []*cobra.Command {
+func messageCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		sendCommand(a),
 		receiveCommand(a),

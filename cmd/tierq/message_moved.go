@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/internal/advice"
-	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/cmd/tierq/internal/bulk"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -20,28 +20,28 @@ func asksForDead(q *tierqv1.MessageQuery) bool {
 	return slices.Contains(q.GetStates(), tierqv1.MessageState_MESSAGE_STATE_DEAD)
 }
 
-// briefly runs the calls of a note, whose failure leaves the command's result as it is.
-func (a *app) briefly(ctx context.Context, note func(context.Context, *client.Client)) {
-	ctx, cancel := context.WithTimeout(ctx, movedNoteTimeout)
+// withNoteClient runs the calls of a note, whose failure leaves the command's result as it is.
+func withNoteClient(ctx context.Context, a *cli.App, note func(context.Context, *client.Client)) {
+	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
 	defer cancel()
-	_ = a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
+	_ = a.WithFailFastClient(ctx, func(ctx context.Context, c *client.Client) error {
 		note(ctx, c)
 		return nil
 	})
 }
 
-func (a *app) noteUnsearched(ctx context.Context, req *tierqv1.FindMessagesRequest) {
+func noteMovedAfterSearch(ctx context.Context, a *cli.App, req *tierqv1.FindMessagesRequest) {
 	if !asksForDead(req.Query) {
 		return
 	}
-	a.briefly(ctx, func(ctx context.Context, c *client.Client) {
-		a.noteMoved(ctx, c, &deadFilter{}, &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group,
+	withNoteClient(ctx, a, func(ctx context.Context, c *client.Client) {
+		noteMoved(ctx, a, c, &deadFilter{}, &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group,
 			Letters: &tierqv1.LetterSelection{Partition: req.Partition, ReasonPrefix: req.Query.ReasonPrefix}})
 	})
 }
 
-// noteUnreached follows an act that has matched so many messages.
-func (a *app) noteUnreached(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest, matched uint64) {
+// noteMovedAfterBulk follows an act that has matched so many messages.
+func noteMovedAfterBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest, matched uint64) {
 	named := 0
 	for _, req := range calls {
 		named += len(req.Addresses)
@@ -50,16 +50,16 @@ func (a *app) noteUnreached(ctx context.Context, calls []*tierqv1.ActOnMessagesR
 	if !takesLetters || !asksForDead(calls[0].Query) && matched >= uint64(named) {
 		return
 	}
-	a.briefly(ctx, func(ctx context.Context, c *client.Client) {
+	withNoteClient(ctx, a, func(ctx context.Context, c *client.Client) {
 		for _, req := range calls {
-			a.noteUnreachedBy(ctx, c, req)
+			noteMovedForRequest(ctx, a, c, req)
 		}
 	})
 }
 
-// noteUnreachedBy advises a command that takes no more letters than the act has asked for. If the commands for dead
+// noteMovedForRequest advises a command that takes no more letters than the act has asked for. If the commands for dead
 // letters lack one of its conditions, that is the list.
-func (a *app) noteUnreachedBy(ctx context.Context, c *client.Client, req *tierqv1.ActOnMessagesRequest) {
+func noteMovedForRequest(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ActOnMessagesRequest) {
 	q := cmp.Or(req.Query, &tierqv1.MessageQuery{})
 	list := &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group, Count: true,
 		Letters: &tierqv1.LetterSelection{
@@ -67,37 +67,14 @@ func (a *app) noteUnreachedBy(ctx context.Context, c *client.Client, req *tierqv
 	if proto.Equal(q, &tierqv1.MessageQuery{States: q.States, ReasonPrefix: q.ReasonPrefix}) {
 		res, err := c.ListMovedLetters(ctx, list)
 		if res.GetMatched() > 0 {
-			a.complain(fmt.Sprintf("this leaves out the dead letters that have moved to the dead-letter queue %s: %s",
-				res.DeadLetterQueue, movedAdvice(req)))
+			a.Note(fmt.Sprintf("this leaves out the dead letters that have moved to the dead-letter queue %s: %s",
+				res.DeadLetterQueue, bulk.DeadLetterAdvice(req)))
 		}
 		if err == nil && (res.Matched > 0 || res.NextAddress == 0) {
 			return
 		}
 	}
-	a.noteMoved(ctx, c, &deadFilter{}, list)
-}
-
-func movedAdvice(req *tierqv1.ActOnMessagesRequest) string {
-	var which advice.Flags
-	for _, address := range req.Addresses {
-		which = append(which, fmt.Sprint(address))
-	}
-	if reason := req.Query.GetReasonPrefix(); reason != "" {
-		which = advice.Flags{"--reason", reason}
-	} else if which == nil {
-		which = advice.Flags{"--all"}
-	}
-	if req.Partition != nil {
-		which = append(which, "--partition", fmt.Sprint(*req.Partition))
-	}
-	if req.DryRun {
-		which = append(which, "--dry-run")
-	}
-	group := cmp.Or(req.Group, queue.DefaultGroup)
-	if req.Act == tierqv1.Act_ACT_RETRY {
-		return "use " + advice.Command("tierq dead redrive %s --group %s %s", req.Queue, group, which)
-	}
-	return "use " + advice.Command("tierq dead purge %s --group %s --moved %s", req.Queue, group, which)
+	noteMoved(ctx, a, c, &deadFilter{}, list)
 }
 
 // explainMoved returns the text for a finished message that lies in the dead-letter queue, and otherwise "".
@@ -105,7 +82,7 @@ func explainMoved(ctx context.Context, c *client.Client, req *tierqv1.ExplainGro
 	if verdict != "finished" || req.Address == 0 {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, movedNoteTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
 	defer cancel()
 	retry := &tierqv1.ActOnMessagesRequest{Act: tierqv1.Act_ACT_RETRY,
 		Queue: req.Queue, Group: req.Group, Partition: req.Partition, Addresses: []uint64{req.Address}}
@@ -115,5 +92,5 @@ func explainMoved(ctx context.Context, c *client.Client, req *tierqv1.ExplainGro
 		return "" // The host's text names the possibility.
 	}
 	return fmt.Sprintf("the message was moved to the dead-letter queue %s: to bring it back, %s",
-		res.DeadLetterQueue, movedAdvice(retry))
+		res.DeadLetterQueue, bulk.DeadLetterAdvice(retry))
 }

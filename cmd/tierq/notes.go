@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -15,44 +15,29 @@ import (
 
 // noteWaits returns a client.Options.OnPublishRefused that says on stderr why a send waits, once for each reason. It
 // leaves out refusals that pass by themselves, such as those of an election.
-func (a *app) noteWaits(timeout time.Duration) func(string, *code.Error) {
+func noteWaits(a *cli.App, timeout time.Duration) func(string, *code.Error) {
 	var said sync.Map
 	return func(_ string, e *code.Error) {
 		switch e.Code {
 		case code.QueueFull, code.QuotaExceeded, code.StorageHighWatermark, code.InSyncNotEnough:
 			if _, again := said.LoadOrStore(e.Code, true); !again {
-				a.complain(fmt.Sprintf("waiting up to %v (--timeout): %s", timeout, errorLine(e)))
+				a.Note(fmt.Sprintf("waiting up to %v (--timeout): %s", timeout, cli.ErrorLine(e)))
 			}
 		}
 	}
 }
 
 // notePartialGroups says on stderr which groups' sums leave out partitions.
-func (a *app) notePartialGroups(ctx context.Context, c *client.Client, queue string, groups []*tierqv1.Group) {
+func notePartialGroups(ctx context.Context, a *cli.App, c *client.Client, queue string, groups []*tierqv1.Group) {
 	if len(groups) == 0 || len(groups[0].Partitions) == 0 {
 		return // one partition
 	}
 	q, _ := c.LocateQueue(ctx, queue) // The table is of use without the note.
 	for _, g := range groups {
 		if have, want := len(g.Partitions), len(q.GetPartitions()); have < want {
-			a.complain(fmt.Sprintf("group %s is in %d of %d partitions, so its totals leave out the others: complete "+
+			a.Note(fmt.Sprintf("group %s is in %d of %d partitions, so its totals leave out the others: complete "+
 				"it with %s",
 				g.Name, have, want, advice.Command("tierq group create %s %s", queue, g.Name)))
 		}
 	}
-}
-
-// lockedWriter lets notes and the progress line share stderr.
-type lockedWriter struct {
-	mu sync.Mutex
-	w  io.Writer
-}
-
-// newLockedWriter returns a writer to w that several goroutines may use at once.
-func newLockedWriter(w io.Writer) io.Writer { return &lockedWriter{w: w} }
-
-func (l *lockedWriter) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.w.Write(p)
 }

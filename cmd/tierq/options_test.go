@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/option"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
@@ -355,7 +356,7 @@ func testEveryOptionHasAFlagAndAColumn(t *testing.T) {
 		var before, after map[string]any
 		require.NoError(t, json.Unmarshal([]byte(tierq(strings.Fields("--json "+show)...)), &before))
 		require.NoError(t, json.Unmarshal([]byte(tierq(strings.Fields("--json "+advised[1])...)), &after))
-		for i, o := range byColumn(m) {
+		for i, o := range option.InColumnOrder(m) {
 			assert.Equal(t, i+1, o.Place, "the place of %s", o.Column)
 			if column := strings.ToLower(o.Column); o.Field != "paused" && o.Field != "ordering" {
 				assert.NotEqual(t, before[column], after[column], o.Column)
@@ -367,7 +368,8 @@ func testEveryOptionHasAFlagAndAColumn(t *testing.T) {
 
 // The reader of the file, the flags and the columns find some units by the name alone.
 func TestEveryOptionIsNamedForItsUnit(t *testing.T) {
-	for _, o := range append(byColumn(&tierqv1.QueueOptions{}), byColumn(&tierqv1.GroupConfig{})...) {
+	for _, o := range append(option.InColumnOrder(&tierqv1.QueueOptions{}),
+		option.InColumnOrder(&tierqv1.GroupConfig{})...) {
 		isTime := o.Unit == definitions.Millis || o.Unit == definitions.Lease
 		assert.Equal(t, isTime, strings.HasSuffix(o.Field, "_ms"), o.Field)
 		assert.Equal(t, isTime, strings.HasSuffix(o.Column, "_MS"), o.Field)

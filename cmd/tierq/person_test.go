@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -18,8 +19,8 @@ import (
 // atTerminal runs a command line as if stdin, stdout and stderr were a terminal.
 func (s *shell) atTerminal(ctx context.Context, in io.Reader, line string) (stdout, stderr string, exit int) {
 	var out, errs strings.Builder
-	a := &app{in: in, out: &out, err: &errs, screen: &errs, outIsTerminal: true}
-	exit = a.execute(ctx, append([]string{"--addr", s.fleet.Addr(1)}, strings.Fields(line)...))
+	a := &cli.App{In: in, Out: &out, Err: &errs, Screen: &errs, OutIsTerminal: true}
+	exit = execute(ctx, a, append([]string{"--addr", s.fleet.Addr(1)}, strings.Fields(line)...))
 	return out.String(), errs.String(), exit
 }
 
@@ -41,7 +42,7 @@ func TestTheNullDeviceIsNoTerminal(t *testing.T) {
 	null, err := os.Open(os.DevNull)
 	require.NoError(t, err)
 	defer null.Close()
-	require.False(t, isTerminal(null))
+	require.False(t, cli.IsTerminal(null))
 }
 
 func TestTablesForAPerson(t *testing.T) { fleettest.Run(t, testTablesForAPerson) }

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/notation"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -45,7 +44,7 @@ func (f *queryFlags) query(c *cobra.Command) (*tierqv1.MessageQuery, error) {
 	for _, name := range [...]string{"key", "text", "since", "until", "state", "reason", "consumer"} {
 		if flag := c.Flags().Lookup(name); flag.Changed && (flag.Value.String() == "" || name == "state" &&
 			len(f.states) == 0) {
-			return nil, emptyFlag(name)
+			return nil, cli.EmptyFlagError(name)
 		}
 	}
 	q := &tierqv1.MessageQuery{Key: []byte(f.key), Text: f.text, ReasonPrefix: f.reason, Consumer: f.consumer}
@@ -56,113 +55,70 @@ func (f *queryFlags) query(c *cobra.Command) (*tierqv1.MessageQuery, error) {
 	for _, word := range f.states {
 		state := tierqv1.MessageState_value["MESSAGE_STATE_"+strings.ToUpper(strings.ReplaceAll(word, "-", "_"))]
 		if state == 0 {
-			return nil, usagef("--state %.80q: must be %s", word, stateWords)
+			return nil, cli.Usagef("--state %.80q: must be %s", word, stateWords)
 		}
 		q.States = append(q.States, tierqv1.MessageState(state))
 	}
 	var badFilter, badSince, badUntil error
-	q.Filter, badFilter = parseFilter(f.clauses)
-	q.SinceUnixMs, badSince = parsePast("since", f.since)
-	q.UntilUnixMs, badUntil = parsePast("until", f.until)
+	q.Filter, badFilter = cli.ParseFilter(f.clauses)
+	q.SinceUnixMs, badSince = cli.ParsePast("since", f.since)
+	q.UntilUnixMs, badUntil = cli.ParsePast("until", f.until)
 	if err := cmp.Or(badHeader, badFilter, badSince, badUntil); err != nil || proto.Size(q) == 0 {
 		return nil, err
 	}
 	if _, err := proto.Marshal(q); err != nil {
-		return nil, usagef("--text, --reason, --consumer and the name of --header take only UTF-8")
+		return nil, cli.Usagef("--text, --reason, --consumer and the name of --header take only UTF-8")
 	}
 	return q, nil
 }
 
-// parsePast reads a time, or how long ago that was, as Unix milliseconds; 0 for the empty text.
-func parsePast(flag, text string) (uint64, error) {
-	if text == "" {
-		return 0, nil
-	}
-	at, err := notation.ParsePast(text, time.Now())
-	if err != nil {
-		return 0, usagef("--%s %v", flag, err)
-	}
-	return uint64(max(at.UnixMilli(), 1)), nil
-}
-
-// inSteps calls step until it says that nothing is left, each time with the time of a call of its own. From the second
-// step on, a terminal shows the progress.
-func (a *app) inSteps(ctx context.Context,
-	step func(context.Context, *client.Client) (more bool, progress float64, text string, err error)) error {
-	var mu sync.Mutex
-	var shown struct {
-		done int64
-		text string
-	}
-	const whole = 1000
-	return a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
-		for first := true; ; first = false {
-			more, progress, text, err := step(ctx, c)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			shown.done, shown.text = int64(progress*whole), text
-			if mu.Unlock(); !more {
-				return nil
-			}
-			if first {
-				defer startProgress(a.err, false, func() (int64, int64, string) {
-					mu.Lock()
-					defer mu.Unlock()
-					return shown.done, whole, shown.text
-				})()
-			}
-		}
-	})
-}
-
 // find is browse with a query or a group. A search that fails on its way prints what it has, and where to go on.
-func (a *app) find(ctx context.Context, req *tierqv1.FindMessagesRequest, limit uint32) error {
+func find(ctx context.Context, a *cli.App, req *tierqv1.FindMessagesRequest, limit uint32) error {
 	var found []*tierqv1.FoundMessage
 	var searched uint64
-	var next cursor
-	req.MaxBodyBytes = a.browsedBodyBytes()
-	err := a.inSteps(ctx, func(ctx context.Context, c *client.Client) (bool, float64, string, error) {
-		req.Limit = min(limit-uint32(len(found)), maxPage)
+	var next cli.Cursor
+	req.MaxBodyBytes = view.MaxBodyBytes(a)
+	err := a.RunSteps(ctx, func(ctx context.Context, c *client.Client) (bool, float64, string, error) {
+		req.Limit = min(limit-uint32(len(found)), cli.MaxPage)
 		res, err := c.FindMessages(ctx, req)
 		if err != nil {
 			return false, 0, "", err
 		}
 		found, searched = append(found, res.Messages...), searched+res.Searched
-		next = cursor{partition: res.NextPartition, address: res.NextAddress}
-		req.FromPartition, req.FromAddress = next.partition, next.address
-		more := next.address != 0 && uint32(len(found)) < limit
+		next = cli.Cursor{Partition: res.NextPartition, Address: res.NextAddress}
+		req.FromPartition, req.FromAddress = next.Partition, next.Address
+		more := next.Address != 0 && uint32(len(found)) < limit
 		return more, res.Progress, fmt.Sprintf("%d searched, %d found", searched, len(found)), nil
 	})
 	if err == nil {
-		defer a.noteUnsearched(ctx, req)
+		defer noteMovedAfterSearch(ctx, a, req)
 	}
-	t := a.foundTable(found, req.Group != "" || req.Query.IsAboutGroup())
+	t := foundTable(a, found, req.Group != "" || req.Query.IsAboutGroup())
 	switch {
-	case next.address == 0 && err != nil:
+	case next.Address == 0 && err != nil:
 		return err
-	case next.address == 0:
-		return a.print(t)
+	case next.Address == 0:
+		return a.Print(t)
 	}
-	t.also("next_cursor", next.String())
+	t.AddJSONField("next_cursor", next.String())
 	if err != nil {
-		return errors.Join(err, a.printPart(t, "the search did not finish: continue with --cursor %s", &next))
+		return errors.Join(err, a.PrintTruncated(t, "the search did not finish: continue with --cursor %s", &next))
 	}
-	return a.printPart(t,
+	return a.PrintTruncated(t,
 		"the search stopped after row %d: continue with --cursor %s, or raise --limit", len(found), &next)
 }
 
-func (a *app) foundTable(found []*tierqv1.FoundMessage, inGroup bool) *table {
+func foundTable(a *cli.App, found []*tierqv1.FoundMessage, inGroup bool) *cli.Table {
 	messages := make([]*tierqv1.BrowsedMessage, len(found))
 	for i, m := range found {
 		messages[i] = m.Message
 	}
-	t := a.browsedTable(messages)
+	t := view.MessageTable(a, messages)
 	if inGroup {
-		t.columns = append(t.columns, "STATE", "ATTEMPTS", "REASON", "NOT_BEFORE", "CONSUMER")
+		t.Columns = append(t.Columns, "STATE", "ATTEMPTS", "REASON", "NOT_BEFORE", "CONSUMER")
 		for i, m := range found {
-			t.rows[i] = append(t.rows[i], m.State.Word(), m.Attempts, m.Reason, stamp(m.NotBeforeUnixMs), m.Consumer)
+			t.Rows[i] = append(t.Rows[i], m.State.Word(), m.Attempts, m.Reason, cli.Timestamp(m.NotBeforeUnixMs),
+				m.Consumer)
 		}
 	}
 	return t

@@ -7,24 +7,28 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
+	"github.com/tierq/tierq/cmd/tierq/internal/option"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func queueCommand(a *app) *cobra.Command {
-	return parent("queue", "manage queues",
+func queueCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("queue", "manage queues",
 		queueCreate(a), queueList(a), queueDescribe(a), queueDelete(a), queueConfigure(a),
 		queueGrow(a), queuePause(a), queueResume(a), queuePurge(a),
 		queueUsage(a))
 }
 
-func queueCreate(a *app) *cobra.Command {
+func queueCreate(a *cli.App) *cobra.Command {
 	var (
 		req     tierqv1.CreateQueueRequest
 		opts    tierqv1.QueueOptions
-		options optionFlags[*tierqv1.QueueOptions]
+		options option.Flags[*tierqv1.QueueOptions]
 	)
 	c := &cobra.Command{
 		Use:   "create NAME",
@@ -34,19 +38,19 @@ func queueCreate(a *app) *cobra.Command {
 			"Only the flags that you give are compared with an existing queue. The default values 0, false, none,\n" +
 			"reject, available and work count as not given. The command refuses a difference, and shows both\n" +
 			"values. Use `tierq queue configure` to change a queue.",
-		Args: queueArgs,
+		Args: cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := options.check(); err != nil {
+			if err := options.Check(); err != nil {
 				return err
 			}
-			options.apply(&opts)
+			options.Apply(&opts)
 			req.Name, req.Options = args[0], &opts
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.CreateQueue(ctx, &req)
 				if err != nil {
 					return err
 				}
-				return a.printOne(createdTable(res))
+				return a.PrintOne(createdTable(res))
 			})
 		},
 	}
@@ -58,18 +62,19 @@ func queueCreate(a *app) *cobra.Command {
 			"chosen to fit the fleet)")
 	f.Uint32Var(&req.Witnesses, "witnesses", 0,
 		"number of witnesses, which vote but store no messages: 1 with --replicas 2, otherwise 0")
-	options.add(c)
+	options.Register(c)
 	return c
 }
 
-func createdTable(res *tierqv1.CreateQueueResponse) *table {
-	t := newTable("QUEUE", "RESULT", "ID", "SHARD", "LEADER", "PARTITIONS")
+func createdTable(res *tierqv1.CreateQueueResponse) *cli.Table {
+	t := cli.NewTable("QUEUE", "RESULT", "ID", "SHARD", "LEADER", "PARTITIONS")
 	result := "existed"
 	if res.Created {
 		result = "created"
 	}
 	p := firstPartition(res.Queue)
-	t.add(res.Queue.GetName(), result, res.Queue.GetId(), p.GetShard(), p.GetLeaderHost(), len(res.Queue.GetPartitions()))
+	t.AddRow(res.Queue.GetName(), result, res.Queue.GetId(), p.GetShard(), p.GetLeaderHost(),
+		len(res.Queue.GetPartitions()))
 	return t
 }
 
@@ -80,7 +85,7 @@ func firstPartition(q *tierqv1.Queue) *tierqv1.Partition {
 	return nil
 }
 
-func queueList(a *app) *cobra.Command {
+func queueList(a *cli.App) *cobra.Command {
 	var selected tierqv1.ListQueuesRequest
 	var limit uint32
 	var noCounts bool
@@ -88,21 +93,22 @@ func queueList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "list queues with their message counts",
 		Long:  queueListHelp,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			qs, err := a.listQueues(ctx, c, &selected, limit)
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
+			qs, err := listQueues(ctx, a, c, &selected, limit)
 			if err != nil {
 				return err
 			}
-			a.noteOldList(ctx, c)
-			t := newTable("QUEUE", "ID", "PARTITIONS", "ORDERING", "DURABILITY", "SHARD", "LEADER", "QUORUM")
+			a.NoteStaleCatalog(ctx, c)
+			t := cli.NewTable("QUEUE", "ID", "PARTITIONS", "ORDERING", "DURABILITY", "SHARD", "LEADER", "QUORUM")
 			for _, q := range qs {
 				p := firstPartition(q)
-				t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), doctor.QuorumName(p.GetQuorumState()))
+				t.AddRow(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options),
+					p.GetShard(), p.GetLeaderHost(), doctor.QuorumName(p.GetQuorumState()))
 			}
 			if !noCounts {
-				addQueueCounts(t, a.countQueues(ctx, c, qs))
+				addQueueCounts(t, countQueues(ctx, a, c, qs))
 			}
-			return a.print(t)
+			return a.Print(t)
 		}),
 	}
 	c.Flags().StringVar(&selected.Prefix, "prefix", "", "only queues whose names begin with this text")
@@ -115,15 +121,15 @@ func queueList(a *app) *cobra.Command {
 }
 
 // listQueues returns the first queues that r selects, and says on stderr if more follow. A limit of 0 is none.
-func (a *app) listQueues(
-	ctx context.Context, c *client.Client, r *tierqv1.ListQueuesRequest, limit uint32,
+func listQueues(
+	ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.ListQueuesRequest, limit uint32,
 ) (qs []*tierqv1.Queue, _ error) {
 	for q, err := range c.Queues(ctx, r) {
 		if err != nil {
 			return nil, err
 		}
 		if limit > 0 && len(qs) == int(limit) {
-			a.complain("more queues follow: continue with --after " + qs[limit-1].Name)
+			a.Note("more queues follow: continue with --after " + qs[limit-1].Name)
 			break
 		}
 		qs = append(qs, q)
@@ -135,89 +141,90 @@ func orderingName(o *tierqv1.QueueOptions) string { return definitions.Find("ord
 
 func durabilityName(o *tierqv1.QueueOptions) string { return definitions.Find("durability").Text(o) }
 
-func queueDescribe(a *app) *cobra.Command {
+func queueDescribe(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
 		Short: "show a queue with its partitions and groups",
-		Args:  queueArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		Args:  cli.QueueArgs,
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			q, err := c.DescribeQueue(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			a.noteOldFigures(q)
-			return a.printQueue(q, growthOf(ctx, c, args[0]))
+			noteStaleCounts(a, q)
+			return printQueue(a, q, view.FetchGrowth(ctx, c, args[0]))
 		}),
 	}
 }
 
 // printQueue writes three tables, and one of the queue's growth if it grows; as JSON one object whose partitions and groups are arrays.
-func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
-	head := newTable("QUEUE", "ID", "MESSAGES", "BYTES", "DELAYED", "LAST_ADDRESS", "ORDERING", "DURABILITY")
+func printQueue(a *cli.App, q *tierqv1.Queue, g *tierqv1.Growth) error {
+	head := cli.NewTable("QUEUE", "ID", "MESSAGES", "BYTES", "DELAYED", "LAST_ADDRESS", "ORDERING", "DURABILITY")
 	row := []any{q.Name, q.Id, q.Messages, q.Bytes, q.Delayed, q.LastAddress, orderingName(q.Options), durabilityName(q.Options)}
-	head.terminal = &terminalView{headers: map[string]string{"DELAYED": "WITH_DELAY"}}
+	head.Terminal = &cli.TerminalView{Headers: map[string]string{"DELAYED": "WITH_DELAY"}}
 	if q.GetGrowingTo() != 0 {
-		head.columns = append(head.columns, "GROWING_TO")
+		head.Columns = append(head.Columns, "GROWING_TO")
 		row = append(row, q.GetGrowingTo())
 	}
 	if q.GetPartitionsChanging() != 0 {
-		head.columns = append(head.columns, "CHANGING_TO", "PARTITIONS_LEFT")
+		head.Columns = append(head.Columns, "CHANGING_TO", "PARTITIONS_LEFT")
 		row = append(row, layoutOf(q).String(), q.GetPartitionsChanging())
 	}
 	if q.GetUnmatched() != 0 {
-		head.columns, row = append(head.columns, "UNMATCHED"), append(row, q.GetUnmatched())
+		head.Columns, row = append(head.Columns, "UNMATCHED"), append(row, q.GetUnmatched())
 	}
 	if q.GetSchedules() != 0 {
-		head.columns, row = append(head.columns, "SCHEDULES"), append(row, q.GetSchedules())
+		head.Columns, row = append(head.Columns, "SCHEDULES"), append(row, q.GetSchedules())
 	}
 	var kept uint64
 	for _, p := range q.Partitions {
 		kept += p.UnmatchedKept
 	}
 	if kept != 0 {
-		head.columns, row = append(head.columns, "UNMATCHED_KEPT"), append(row, kept)
+		head.Columns, row = append(head.Columns, "UNMATCHED_KEPT"), append(row, kept)
 	}
-	parts := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
+	parts := cli.NewTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
 	if slices.ContainsFunc(q.Partitions, (*tierqv1.Partition).GetCold) {
-		parts.columns = append(parts.columns, "COLD")
+		parts.Columns = append(parts.Columns, "COLD")
 	}
 	for _, p := range q.Partitions {
 		for _, r := range p.Replicas {
-			cells := []any{p.Number, p.Shard, r.ReplicaId, r.Host, r.Role, r.Host == p.LeaderHost && isLed(p), r.Api, p.Cold}
-			parts.add(cells[:len(parts.columns)]...)
+			cells := []any{p.Number, p.Shard, r.ReplicaId, r.Host, r.Role, r.Host == p.LeaderHost && cli.HasLeader(p),
+				r.Api, p.Cold}
+			parts.AddRow(cells[:len(parts.Columns)]...)
 		}
 	}
-	groups := groupTable(q.Groups)
-	if a.json {
-		pj, err := parts.array()
+	groups := view.GroupTable(q.Groups)
+	if a.JSON {
+		pj, err := parts.JSONArray()
 		if err != nil {
 			return err
 		}
-		gj, err := groups.array()
+		gj, err := groups.JSONArray()
 		if err != nil {
 			return err
 		}
-		head.columns = append(head.columns, "REPLICAS", "GROUPS")
+		head.Columns = append(head.Columns, "REPLICAS", "GROUPS")
 		row = append(row, pj, gj)
 		if g != nil {
-			grows, err := growthTable(g).array()
+			grows, err := growthTable(g).JSONArray()
 			if err != nil {
 				return err
 			}
-			head.columns = append(head.columns, "GROWTH")
+			head.Columns = append(head.Columns, "GROWTH")
 			row = append(row, grows)
 		}
 		if len(q.Labels) > 0 {
-			head.columns, row = append(head.columns, "LABELS"), append(row, q.Labels)
+			head.Columns, row = append(head.Columns, "LABELS"), append(row, q.Labels)
 		}
-		if slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool { return p.Stale || !isLed(p) }) {
-			head.columns, row = append(head.columns, "STALE"), append(row, true)
+		if slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool { return p.Stale || !cli.HasLeader(p) }) {
+			head.Columns, row = append(head.Columns, "STALE"), append(row, true)
 		}
-		head.add(row...)
-		return a.printOne(head)
+		head.AddRow(row...)
+		return a.PrintOne(head)
 	}
-	head.add(row...)
-	tables := []*table{head, parts, groups}
+	head.AddRow(row...)
+	tables := []*cli.Table{head, parts, groups}
 	if g != nil {
 		tables = append(tables, growthTable(g))
 	}
@@ -226,28 +233,28 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 	}
 	for i, t := range tables {
 		if i > 0 {
-			fmt.Fprintln(a.out)
+			fmt.Fprintln(a.Out)
 		}
-		if err := a.print(t); err != nil {
+		if err := a.Print(t); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func queueDelete(a *app) *cobra.Command {
+func queueDelete(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
-		Args:  queueArgs,
+		Args:  cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.DeleteQueue(ctx, args[0]); err != nil {
 					return err
 				}
-				t := newTable("QUEUE", "RESULT")
-				t.add(args[0], "deleted")
-				return a.printOne(t)
+				t := cli.NewTable("QUEUE", "RESULT")
+				t.AddRow(args[0], "deleted")
+				return a.PrintOne(t)
 			})
 		},
 	}
@@ -255,6 +262,6 @@ func queueDelete(a *app) *cobra.Command {
 }
 
 // queueCommands returns the top-level commands queue, apply and export.
-func queueCommands(a *app) []*cobra.Command {
+func queueCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{queueCommand(a), applyCommand(a), exportCommand(a)}
 }

@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -64,26 +66,27 @@ func countsOf(q *tierqv1.Queue) *queueCounts {
 }
 
 // addQueueCounts completes a table that has a row for each queue. A queue that was not counted gets empty cells.
-func addQueueCounts(t *table, counts []*queueCounts) {
-	t.terminal = &terminalView{
-		first:   slices.Concat(t.columns, []string{"BACKLOG"}, statesInOrder),
-		headers: map[string]string{"WAITING": "", "IN_BACKOFF": "RETRYING"},
+func addQueueCounts(t *cli.Table, counts []*queueCounts) {
+	t.Terminal = &cli.TerminalView{
+		First:   slices.Concat(t.Columns, []string{"BACKLOG"}, view.StatesInOrder),
+		Headers: map[string]string{"WAITING": "", "IN_BACKOFF": "RETRYING"},
 	}
-	t.columns = slices.Concat(t.columns, []string{"WAITING", "IN_FLIGHT", "DEAD", "BACKLOG"}, accountColumns)
+	t.Columns = slices.Concat(t.Columns, []string{"WAITING", "IN_FLIGHT", "DEAD", "BACKLOG"}, view.StateColumns)
 	for i, n := range counts {
 		if n == nil {
-			t.rows[i] = append(t.rows[i], make([]any, len(t.columns)-len(t.rows[i]))...)
+			t.Rows[i] = append(t.Rows[i], make([]any, len(t.Columns)-len(t.Rows[i]))...)
 		} else {
-			t.rows[i] = slices.Concat(t.rows[i], []any{n.waiting, n.inFlight, n.dead, n.backlog}, accountCells(n.sum))
+			t.Rows[i] = slices.Concat(t.Rows[i], []any{n.waiting, n.inFlight, n.dead, n.backlog},
+				view.StateCells(n.sum))
 		}
 	}
 }
 
 // countQueues returns the counts of each queue, or nil for a queue that cannot tell now. It names those on stderr.
-func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Queue) []*queueCounts {
+func countQueues(ctx context.Context, a *cli.App, c *client.Client, qs []*tierqv1.Queue) []*queueCounts {
 	counting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	patience := a.tryFor(countsPatience)
+	patience := a.TimeoutOr(countsPatience)
 	giveUp := time.AfterFunc(patience, cancel)
 	defer giveUp.Stop()
 	counts := make([]*queueCounts, len(qs))
@@ -103,9 +106,9 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 		})
 	}
 	_ = calls.Wait() // No call returns an error.
-	if first := slices.Index(counts, nil); first >= 0 && !isCancelled(ctx) {
+	if first := slices.Index(counts, nil); first >= 0 && !cli.IsCancelled(ctx) {
 		missing := len(slices.DeleteFunc(slices.Clone(counts), func(n *queueCounts) bool { return n != nil }))
-		a.complain(fmt.Sprintf("%d of %d queues were not counted: see %s, or raise --timeout",
+		a.Note(fmt.Sprintf("%d of %d queues were not counted: see %s, or raise --timeout",
 			missing, len(qs), advice.Command("tierq queue describe %s", qs[first].Name)))
 	}
 	return counts
@@ -114,6 +117,6 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 // isCountable reports whether every partition has a leader and a sound replica. Otherwise sums are stale or partial.
 func isCountable(q *tierqv1.Queue) bool {
 	return !slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool {
-		return !isLed(p) || p.Stale || doctor.QuorumName(p.QuorumState) == "quarantined"
+		return !cli.HasLeader(p) || p.Stale || doctor.QuorumName(p.QuorumState) == "quarantined"
 	})
 }

@@ -7,13 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func queueGrow(a *app) *cobra.Command {
+func queueGrow(a *cli.App) *cobra.Command {
 	var (
 		partitions     uint32
 		cancel, noWait bool
@@ -27,26 +28,26 @@ func queueGrow(a *app) *cobra.Command {
 			"--cancel removes the new partitions if they are not open yet.\n\n" +
 			"A dedup id may map to another partition afterwards, so a publish that is repeated across the change\n" +
 			"can be stored twice.",
-		Args: queueArgs,
+		Args: cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cancel == cmd.Flags().Changed("partitions") {
-				return usagef("give either --partitions N or --cancel")
+				return cli.Usagef("give either --partitions N or --cancel")
 			}
 			if !cancel && partitions == 0 {
-				return usagef("--partitions must be at least 1")
+				return cli.Usagef("--partitions must be at least 1")
 			}
-			return a.withClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
+			return a.WithClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
 				var q *tierqv1.Queue
 				var err error
 				if cancel {
 					q, err = c.CancelGrowth(ctx, args[0])
 				} else if q, err = c.GrowQueue(ctx, args[0], partitions); err == nil && !noWait {
-					q, err = a.awaitGrowth(ctx, c, q, partitions)
+					q, err = awaitGrowth(ctx, a, c, q, partitions)
 				}
 				if err != nil {
 					return err
 				}
-				return a.printOne(grownTable(q))
+				return a.PrintOne(grownTable(q))
 			})
 		},
 	}
@@ -64,7 +65,9 @@ const (
 )
 
 // awaitGrowth waits until a queue has its partitions, or the command's time is over: the growth goes on then.
-func (a *app) awaitGrowth(ctx context.Context, c *client.Client, q *tierqv1.Queue, partitions uint32) (*tierqv1.Queue, error) {
+func awaitGrowth(
+	ctx context.Context, a *cli.App, c *client.Client, q *tierqv1.Queue, partitions uint32,
+) (*tierqv1.Queue, error) {
 	seen := time.Now()
 	for len(q.GetPartitions()) < int(partitions) {
 		if q.GetGrowingTo() != 0 {
@@ -95,27 +98,18 @@ func (a *app) awaitGrowth(ctx context.Context, c *client.Client, q *tierqv1.Queu
 	return q, nil
 }
 
-func grownTable(q *tierqv1.Queue) *table {
-	t := newTable("QUEUE", "RESULT", "PARTITIONS", "GROWING_TO")
+func grownTable(q *tierqv1.Queue) *cli.Table {
+	t := cli.NewTable("QUEUE", "RESULT", "PARTITIONS", "GROWING_TO")
 	result, to := "has them", "-"
 	if n := q.GetGrowingTo(); n != 0 {
 		result, to = "growing", fmt.Sprint(n)
 	}
-	t.add(q.GetName(), result, len(q.GetPartitions()), to)
+	t.AddRow(q.GetName(), result, len(q.GetPartitions()), to)
 	return t
 }
 
-// growthOf is how far a queue's growth is; nil: it does not grow, or nobody can tell.
-func growthOf(ctx context.Context, c *client.Client, queue string) *tierqv1.Growth {
-	gs, err := c.Growths(ctx, queue)
-	if err != nil || len(gs) == 0 {
-		return nil
-	}
-	return gs[0]
-}
-
-func growthTable(g *tierqv1.Growth) *table {
-	t := newTable("FROM", "TO", "PHASE", "SINCE", "HOST", "PARTITION", "SHARD", "WAITS_FOR")
+func growthTable(g *tierqv1.Growth) *cli.Table {
+	t := cli.NewTable("FROM", "TO", "PHASE", "SINCE", "HOST", "PARTITION", "SHARD", "WAITS_FOR")
 	host, part, shard, waits := any("-"), any("-"), any("-"), g.GetWaits()
 	if g.GetHost() != 0 {
 		host = g.GetHost()
@@ -126,6 +120,6 @@ func growthTable(g *tierqv1.Growth) *table {
 	if waits == "" {
 		waits = "-"
 	}
-	t.add(g.GetFrom(), g.GetTo(), g.GetPhase(), stamp(g.GetBeganUnixMs()), host, part, shard, waits)
+	t.AddRow(g.GetFrom(), g.GetTo(), g.GetPhase(), cli.Timestamp(g.GetBeganUnixMs()), host, part, shard, waits)
 	return t
 }

@@ -4,6 +4,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -46,18 +48,19 @@ func (l *layoutFlags) concernLayout() bool {
 func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	switch {
 	case l.cancel && (l.given("replicas") || l.given("witnesses")):
-		return usagef("--cancel returns to the former layout: leave --replicas and --witnesses out")
+		return cli.Usagef("--cancel returns to the former layout: leave --replicas and --witnesses out")
 	case l.all && len(args) > 0:
-		return usagef("give a queue or --all, not both")
+		return cli.Usagef("give a queue or --all, not both")
 	case l.all && l.given("tenant"):
-		return usagef("--all is for the queues of all tenants: leave --tenant out, or name a queue")
+		return cli.Usagef("--all is for the queues of all tenants: leave --tenant out, or name a queue")
 	}
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 		switch f.Name {
 		case "replicas", "witnesses", "all", "dry-run", "cancel", "no-wait":
 		default:
 			if f.Changed && (l.all || l.dryRun) {
-				err = usagef("--all and --dry-run are for the layout only: give --%s in a command of its own", f.Name)
+				err = cli.Usagef("--all and --dry-run are for the layout only: give --%s in a command of its own",
+					f.Name)
 			}
 		}
 	})
@@ -65,9 +68,9 @@ func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 		return err
 	}
 	if len(args) == 0 {
-		return wrongArguments(c, "missing QUEUE, or --all")
+		return cmdline.WrongArguments(c, "missing QUEUE, or --all")
 	}
-	return queueArgs(c, args)
+	return cli.QueueArgs(c, args)
 }
 
 // change returns what the flags ask for. has is the queue's layout; zero with --all. One of the two numbers is enough.
@@ -88,8 +91,8 @@ func (l *layoutFlags) change(has catalog.Layout) (*tierqv1.LayoutChange, error) 
 		return c, nil
 	}
 	if !want.Replicated() {
-		return nil, usagef("--replicas %d --witnesses %d is not a valid layout: use --replicas 3, --replicas 5, or "+
-			"--replicas 2 --witnesses 1",
+		return nil, cli.Usagef("--replicas %d --witnesses %d is not a valid layout: use --replicas 3, --replicas 5, "+
+			"or --replicas 2 --witnesses 1",
 			want.Replicas, want.Witnesses)
 	}
 	c.Replicas, c.Witnesses = want.Replicas, want.Witnesses

@@ -8,69 +8,73 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/option"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func queuePurge(a *app) *cobra.Command {
+func queuePurge(a *cli.App) *cobra.Command {
 	var req tierqv1.PurgeQueueRequest
-	var in partitionFlag
+	var in cli.PartitionFlag
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "delete all messages, or those up to an address, for every group",
 		Long: "Delete a queue's messages for every group, including leased, delayed and dead ones. A later ack of a\n" +
 			"purged message has no effect. Messages that are published during the purge stay.",
-		Args: queueArgs,
+		Args: cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if req.All == (req.ToAddress > 0) {
-				return usagef("give either --all or --to ADDRESS")
+				return cli.Usagef("give either --all or --to ADDRESS")
 			}
-			req.Queue, req.Partition = args[0], in.given
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			req.Queue, req.Partition = args[0], in.Number
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.PurgeQueue(ctx, &req)
 				if err != nil {
 					return err
 				}
-				t := newTable("QUEUE", "PURGED", "PURGED_TO")
-				t.add(args[0], res.Purged, res.PurgedTo)
-				return a.printOne(t)
+				t := cli.NewTable("QUEUE", "PURGED", "PURGED_TO")
+				t.AddRow(args[0], res.Purged, res.PurgedTo)
+				return a.PrintOne(t)
 			})
 		},
 	}
 	c.Flags().BoolVar(&req.All, "all", false, "delete all messages that are stored now")
 	c.Flags().Uint64Var(&req.ToAddress, "to", 0, "delete all messages up to this address (offset)")
-	in.add(c, "all; required with --to if the queue has several partitions")
+	in.Register(c, "all; required with --to if the queue has several partitions")
 	return c
 }
 
-func queuePause(a *app) *cobra.Command {
+func queuePause(a *cli.App) *cobra.Command {
 	return queueSwitch(a, "pause",
 		"pause delivery from a queue; publishing, current leases and acks still work", (*client.Client).PauseQueue)
 }
 
-func queueResume(a *app) *cobra.Command {
+func queueResume(a *cli.App) *cobra.Command {
 	return queueSwitch(a, "resume", "resume delivery from a paused queue", (*client.Client).ResumeQueue)
 }
 
-func queueSwitch(a *app, use, short string, do func(*client.Client, context.Context, string) (*tierqv1.Queue, error)) *cobra.Command {
+func queueSwitch(
+	a *cli.App, use, short string, do func(*client.Client, context.Context, string) (*tierqv1.Queue, error),
+) *cobra.Command {
 	return &cobra.Command{
 		Use:   use + " QUEUE",
 		Short: short,
-		Args:  queueArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		Args:  cli.QueueArgs,
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			q, err := do(c, ctx, args[0])
 			if err != nil {
 				return err
 			}
-			t := newTable("QUEUE", "PAUSED", "VERSION")
-			t.add(q.Name, q.Options.GetPaused(), q.Options.GetVersion())
-			return a.printOne(t)
+			t := cli.NewTable("QUEUE", "PAUSED", "VERSION")
+			t.AddRow(q.Name, q.Options.GetPaused(), q.Options.GetVersion())
+			return a.PrintOne(t)
 		}),
 	}
 }
 
-func queueConfigure(a *app) *cobra.Command {
-	var options optionFlags[*tierqv1.QueueOptions]
+func queueConfigure(a *cli.App) *cobra.Command {
+	var options option.Flags[*tierqv1.QueueOptions]
 	var layout layoutFlags
 	c := &cobra.Command{
 		Use:   "configure [QUEUE]",
@@ -86,24 +90,24 @@ func queueConfigure(a *app) *cobra.Command {
 		Args: layout.checkArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if layout.all {
-				return a.configureAllQueues(cmd.Context(), &layout)
+				return configureAllQueues(cmd.Context(), a, &layout)
 			}
-			if err := options.check(); err != nil {
+			if err := options.Check(); err != nil {
 				return err
 			}
-			return a.configureQueue(cmd.Context(), args[0], &options, &layout)
+			return configureQueue(cmd.Context(), a, args[0], &options, &layout)
 		},
 	}
 	layout.add(c)
-	options.add(c)
+	options.Register(c)
 	return c
 }
 
-func (a *app) configureQueue(ctx context.Context, name string, options *optionFlags[*tierqv1.QueueOptions],
+func configureQueue(ctx context.Context, a *cli.App, name string, options *option.Flags[*tierqv1.QueueOptions],
 	layout *layoutFlags) error {
 	var q *tierqv1.Queue
 	var res *tierqv1.ChangeLayoutResponse
-	err := a.withClient(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err := a.WithClient(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		if q, err = c.DescribeQueue(ctx, name); err != nil {
 			return err
 		}
@@ -115,7 +119,7 @@ func (a *app) configureQueue(ctx context.Context, name string, options *optionFl
 		changes := change.Replicas != 0 || change.Cancel || change.DryRun ||
 			layout.concernLayout() && q.PartitionsChanging > 0
 		want := proto.CloneOf(q.Options)
-		options.apply(want)
+		options.Apply(want)
 		if changes && !proto.Equal(want, q.Options) { // A refused layout must leave the options too.
 			trial := proto.CloneOf(change)
 			trial.DryRun = true
@@ -135,15 +139,15 @@ func (a *app) configureQueue(ctx context.Context, name string, options *optionFl
 	case layout.dryRun:
 		return r.printForecast(res)
 	case layout.cancel && res.Queues == 0 && res.PartitionsLeft == 0:
-		a.complain("the queue has no unfinished layout change, and keeps its layout of " + layoutOf(q).String())
+		a.Note("the queue has no unfinished layout change, and keeps its layout of " + layoutOf(q).String())
 	case res != nil && layout.noWait:
-		fmt.Fprintln(a.err, layoutProgress(res))
+		fmt.Fprintln(a.Err, layoutProgress(res))
 	case res != nil:
 		if _, err := r.await(ctx, res); err != nil {
 			return err
 		}
 	}
-	t := newTable("QUEUE", "VERSION")
-	t.add(q.Name, q.Options.GetVersion())
-	return a.printOptions(withOptionColumns(t, q.Options))
+	t := cli.NewTable("QUEUE", "VERSION")
+	t.AddRow(q.Name, q.Options.GetVersion())
+	return a.PrintVertical(option.AddColumns(t, q.Options))
 }

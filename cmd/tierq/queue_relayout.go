@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/host/catalog"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -15,7 +16,7 @@ import (
 
 // relayout is a change of the layout of a queue, or with an empty name of all queues.
 type relayout struct {
-	*app
+	app   *cli.App
 	queue string
 }
 
@@ -28,14 +29,14 @@ func (r relayout) call(ctx context.Context, c *client.Client,
 }
 
 // configureAllQueues is `queue configure --all`.
-func (a *app) configureAllQueues(ctx context.Context, flags *layoutFlags) error {
+func configureAllQueues(ctx context.Context, a *cli.App, flags *layoutFlags) error {
 	change, err := flags.change(catalog.Layout{})
 	if err != nil {
 		return err
 	}
 	r := relayout{app: a}
 	var res *tierqv1.ChangeLayoutResponse
-	err = a.withClient(ctx, func(ctx context.Context, c *client.Client) (err error) {
+	err = a.WithClient(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		res, err = r.call(ctx, c, change)
 		return err
 	})
@@ -49,28 +50,28 @@ func (a *app) configureAllQueues(ctx context.Context, flags *layoutFlags) error 
 			return err
 		}
 	case res.Blocked != "":
-		a.complain(layoutProgress(res))
+		a.Note(layoutProgress(res))
 	}
-	t := newTable("REPLICAS", "WITNESSES", "QUEUES_CHANGED", "PARTITIONS_LEFT", "MOVING")
-	t.add(res.Replicas, res.Witnesses, res.Queues, res.PartitionsLeft, len(res.Moves))
-	return a.printOne(t)
+	t := cli.NewTable("REPLICAS", "WITNESSES", "QUEUES_CHANGED", "PARTITIONS_LEFT", "MOVING")
+	t.AddRow(res.Replicas, res.Witnesses, res.Queues, res.PartitionsLeft, len(res.Moves))
+	return a.PrintOne(t)
 }
 
 // printForecast writes a row for each host, and the sums beside them.
 func (r relayout) printForecast(res *tierqv1.ChangeLayoutResponse) error {
-	t := newTable("HOST", "ROLE", "REPLICAS_ADDED", "REPLICAS_REMOVED", "BYTES_ADDED", "BYTES_REMOVED",
+	t := cli.NewTable("HOST", "ROLE", "REPLICAS_ADDED", "REPLICAS_REMOVED", "BYTES_ADDED", "BYTES_REMOVED",
 		"ROOM_BYTES_NEEDED", "FITS")
 	var bytes uint64
 	for _, h := range res.Hosts {
-		t.add(h.Host, h.Role, h.ReplicasAdded, h.ReplicasRemoved, h.BytesAdded, h.BytesRemoved, h.RoomNeeded, h.Fits)
+		t.AddRow(h.Host, h.Role, h.ReplicasAdded, h.ReplicasRemoved, h.BytesAdded, h.BytesRemoved, h.RoomNeeded, h.Fits)
 		bytes += h.BytesAdded
 	}
-	fmt.Fprintf(r.err, "dry run: queues that would get another layout: %d; partitions to change: %d; to copy: %s\n",
+	fmt.Fprintf(r.app.Err, "dry run: queues that would get another layout: %d; partitions to change: %d; to copy: %s\n",
 		res.Queues, res.PartitionsLeft, humanize.IBytes(bytes))
 	if res.Blocked != "" {
-		r.complain("some partitions could not change: " + res.Blocked)
+		r.app.Note("some partitions could not change: " + res.Blocked)
 	}
-	return r.print(t)
+	return r.app.Print(t)
 }
 
 // await says what is left whenever that changes, until nothing is. It outlasts the loss of a host.
@@ -80,20 +81,20 @@ func (r relayout) await(ctx context.Context,
 	if res.PartitionsLeft == 0 {
 		return res, nil
 	}
-	err := r.withClientFor(ctx, time.Hour, func(ctx context.Context, c *client.Client) error {
+	err := r.app.WithClientFor(ctx, time.Hour, func(ctx context.Context, c *client.Client) error {
 		for said := ""; ; {
 			if text := layoutProgress(res); text != said {
 				said = text
-				fmt.Fprintln(r.err, text)
+				fmt.Fprintln(r.app.Err, text)
 			}
 			if res.PartitionsLeft == 0 {
 				return nil
 			}
 			select {
 			case <-ctx.Done():
-				return checkFailed(said + ": the change continues in the fleet; repeat the command to watch, or undo " +
-					"the change with --cancel")
-			case <-time.After(drainPause):
+				return cli.CheckFailed(said + ": the change continues in the fleet; repeat the command to watch, or " +
+					"undo the change with --cancel")
+			case <-time.After(cli.PollInterval):
 			}
 			switch now, err := r.call(ctx, c, nil); {
 			case code.Is(err, code.UnknownQueue, code.NotPermitted, code.AuthFailed, code.TokenExpired):

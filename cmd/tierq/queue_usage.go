@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -25,14 +26,14 @@ replica of one of its partitions reports.`
 // usagePage is the greatest page of ListQueueStats.
 const usagePage = 200
 
-func queueUsage(a *app) *cobra.Command {
+func queueUsage(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "usage",
 		Short: "show how much each queue stores, the largest first",
 		Long:  queueUsageHelp,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 			var queues []*tierqv1.QueueStats
-			req := &tierqv1.ListQueueStatsRequest{AllTenants: a.tenant == "", Sort: "name", Limit: usagePage}
+			req := &tierqv1.ListQueueStatsRequest{AllTenants: a.Tenant == "", Sort: "name", Limit: usagePage}
 			for more := true; more; req.Offset += usagePage {
 				page, err := c.ListQueueStats(ctx, req)
 				if err != nil {
@@ -40,26 +41,26 @@ func queueUsage(a *app) *cobra.Command {
 				}
 				queues, more = append(queues, page.Queues...), len(page.Queues) == usagePage
 			}
-			return a.print(usageTable(queues))
+			return a.Print(usageTable(queues))
 		}),
 	}
 }
 
 // usageTable takes queues in order of name. A queue that was created between two pages makes another one come twice.
-func usageTable(queues []*tierqv1.QueueStats) *table {
+func usageTable(queues []*tierqv1.QueueStats) *cli.Table {
 	queues = slices.CompactFunc(queues, func(a, b *tierqv1.QueueStats) bool {
 		return a.Tenant == b.Tenant && a.Name == b.Name
 	})
 	slices.SortStableFunc(queues, func(a, b *tierqv1.QueueStats) int {
 		return cmp.Compare(b.Load.GetBytes(), a.Load.GetBytes())
 	})
-	t := newTable("TENANT", "QUEUE", "BYTES", "MESSAGES", "WAITING", "DELAYED", "DEAD", "GROUPS")
-	t.terminal = &terminalView{headers: map[string]string{"WAITING": "BACKLOG", "DELAYED": "WITH_DELAY"}}
+	t := cli.NewTable("TENANT", "QUEUE", "BYTES", "MESSAGES", "WAITING", "DELAYED", "DEAD", "GROUPS")
+	t.Terminal = &cli.TerminalView{Headers: map[string]string{"WAITING": "BACKLOG", "DELAYED": "WITH_DELAY"}}
 	for _, q := range queues {
 		if l := q.Load; l != nil {
-			t.add(q.Tenant, q.Name, l.Bytes, l.Messages, l.Waiting, l.Delayed, l.Dead, l.Groups)
+			t.AddRow(q.Tenant, q.Name, l.Bytes, l.Messages, l.Waiting, l.Delayed, l.Dead, l.Groups)
 		} else {
-			t.add(q.Tenant, q.Name, nil, nil, nil, nil, nil, nil)
+			t.AddRow(q.Tenant, q.Name, nil, nil, nil, nil, nil, nil)
 		}
 	}
 	return t

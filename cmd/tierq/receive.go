@@ -3,22 +3,22 @@ package main
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
 type receiveFlags struct {
 	group    string
-	in       partitionFlag
+	in       cli.PartitionFlag
 	consumer string
 	max      int
 	wait     time.Duration
@@ -28,7 +28,7 @@ type receiveFlags struct {
 	output   string
 }
 
-func receiveCommand(a *app) *cobra.Command {
+func receiveCommand(a *cli.App) *cobra.Command {
 	var f receiveFlags
 	c := &cobra.Command{
 		Use:   "receive QUEUE [GROUP]",
@@ -42,7 +42,7 @@ func receiveCommand(a *app) *cobra.Command {
 			"`--max 100 --ack | head -3` shows 3 messages, but acks up to 100. Use --max 3 instead.\n\n" +
 			"To run a program for each message, use `tierq work`, which also extends the leases.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], f.group); err != nil {
+			if err := cli.CheckQueueAndGroup(args[0], f.group); err != nil {
 				return err
 			}
 			if !cmd.Flags().Changed("max") && f.follow {
@@ -51,15 +51,15 @@ func receiveCommand(a *app) *cobra.Command {
 			if err := f.check(); err != nil {
 				return err
 			}
-			if a.json {
+			if a.JSON {
 				f.output = "json"
 			}
-			return a.receive(cmd.Context(), args[0], f)
+			return receive(cmd.Context(), a, args[0], f)
 		},
 	}
 	fs := c.Flags()
 	fs.StringVar(&f.group, "group", "", "consumer group (default: the queue's default group)")
-	f.in.add(c, allPartitions)
+	f.in.Register(c, cli.AllPartitions)
 	fs.StringVar(&f.consumer, "consumer", "", "name of this consumer")
 	fs.IntVar(&f.max, "max", 1, "maximum number of messages; with --follow there is no limit unless you give one")
 	fs.DurationVar(&f.wait, "wait", 5*time.Second, "how long to wait for a message (long polling), at most 20s")
@@ -74,20 +74,20 @@ func receiveCommand(a *app) *cobra.Command {
 func (f *receiveFlags) check() error {
 	switch {
 	case f.output != "body" && f.output != "json":
-		return usagef("--output %q: must be body or json", f.output)
+		return cli.Usagef("--output %q: must be body or json", f.output)
 	case f.wait < 0 || f.wait > 20*time.Second:
-		return usagef("--wait %s: must be 0 to 20s", f.wait)
+		return cli.Usagef("--wait %s: must be 0 to 20s", f.wait)
 	case f.lease < 0 || f.lease > 12*time.Hour:
-		return usagef("--lease %s: must be 0 to 12h", f.lease)
+		return cli.Usagef("--lease %s: must be 0 to 12h", f.lease)
 	case f.max < 0 || (f.max == 0 && !f.follow):
-		return usagef("--max %d: must be at least 1", f.max)
+		return cli.Usagef("--max %d: must be at least 1", f.max)
 	}
 	return nil
 }
 
 // receiver is one `receive`.
 type receiver struct {
-	a     *app
+	a     *cli.App
 	c     *client.Client
 	queue string
 	f     receiveFlags
@@ -99,26 +99,27 @@ type receiver struct {
 // maxReceive bounds one receive call.
 const maxReceive = 256
 
-func (a *app) receive(ctx context.Context, queue string, f receiveFlags) error {
-	o, err := a.options()
+func receive(ctx context.Context, a *cli.App, queue string, f receiveFlags) error {
+	o, err := a.ClientOptions()
 	if err != nil {
 		return err
 	}
-	o.FailFast = !f.follow && a.timeout == 0
-	o.OnWarning = func(_, text string) { a.complain("warning: " + text) }
+	o.FailFast = !f.follow && a.Timeout == 0
+	o.OnWarning = func(_, text string) { a.Note("warning: " + text) }
 	if f.follow && !f.ack {
-		a.complain("warning: --follow leases messages as fast as they arrive, and extends no lease, so a slow reader " +
+		a.Note("warning: --follow leases messages as fast as they arrive, and extends no lease, so a slow reader " +
 			"gets them again: to run a program for each message, see `tierq work --help`")
 	}
-	r := &receiver{a: a, queue: queue, f: f, out: bufio.NewWriterSize(a.out, 256<<10)}
-	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	r := &receiver{a: a, queue: queue, f: f, out: bufio.NewWriterSize(a.Out, 256<<10)}
+	err = cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
 		r.c = c
 		return r.run(ctx)
 	})
 	if f.follow || f.ack {
-		fmt.Fprintf(a.err, "received %d, acked %d, refused acks %d, acks of unknown outcome %d\n", r.received, r.acked, r.refused, r.unknown)
+		fmt.Fprintf(a.Err, "received %d, acked %d, refused acks %d, acks of unknown outcome %d\n", r.received, r.acked,
+			r.refused, r.unknown)
 	}
-	return ifCancelled(err, "%d messages were received, and %d acked", r.received, r.acked)
+	return cli.OnCancel(err, "%d messages were received, and %d acked", r.received, r.acked)
 }
 
 func (r *receiver) run(ctx context.Context) error {
@@ -131,7 +132,7 @@ func (r *receiver) run(ctx context.Context) error {
 		case ctx.Err() != nil && r.f.follow && (err == nil || code.Of(err) != nil):
 			return nil // stopped by the user
 		case err != nil && r.f.follow && mayPass(err):
-			r.a.complain(errorLine(code.Of(err)) + " (retrying)")
+			r.a.Note(cli.ErrorLine(code.Of(err)) + " (retrying)")
 			pauseAfter(ctx, code.Of(err), refusals)
 			refusals++
 			continue
@@ -141,7 +142,7 @@ func (r *receiver) run(ctx context.Context) error {
 			return nil
 		case n == 0 && !r.f.follow:
 			if r.received == 0 {
-				fmt.Fprintf(r.a.err, "no message within %s\n", r.f.wait)
+				fmt.Fprintf(r.a.Err, "no message within %s\n", r.f.wait)
 			}
 			return nil
 		case n > 0 && !r.f.follow:
@@ -183,12 +184,13 @@ func (r *receiver) round(ctx context.Context) (int, error) {
 	if wait == 0 {
 		wait = client.NoWait
 	}
-	ds, err := r.c.Receive(ctx, r.queue, r.f.group, client.ReceiveOptions{Max: n, Wait: wait, Lease: r.f.lease, Consumer: r.f.consumer, Partition: r.f.in.given})
+	ds, err := r.c.Receive(ctx, r.queue, r.f.group, client.ReceiveOptions{Max: n, Wait: wait, Lease: r.f.lease,
+		Consumer: r.f.consumer, Partition: r.f.in.Number})
 	if err != nil {
 		return 0, err
 	}
 	for _, d := range ds {
-		if err := r.a.writeDelivery(r.out, r.f.output, d); err != nil {
+		if err := view.WriteDelivery(r.a, r.out, r.f.output, d); err != nil {
 			return 0, fmt.Errorf("write a message: %w", err)
 		}
 	}
@@ -204,7 +206,7 @@ func (r *receiver) round(ctx context.Context) (int, error) {
 
 // ack finishes what was written, also when the user has just stopped the program.
 func (r *receiver) ack(ctx context.Context, ds []*client.Delivery) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.a.tryFor(10*time.Second))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.a.TimeoutOr(10*time.Second))
 	defer cancel()
 	receipts := make([]string, len(ds))
 	for i, d := range ds {
@@ -222,74 +224,4 @@ func (r *receiver) ack(ctx context.Context, ds []*client.Delivery) error {
 		}
 	}
 	return err
-}
-
-// jsonMessage is one line of --output json. A body that is not UTF-8 is in body_base64.
-type jsonMessage struct {
-	Address    uint64       `json:"address"`
-	Receipt    string       `json:"receipt"`
-	Attempt    uint32       `json:"attempt"`
-	Published  string       `json:"published"`
-	Key        []byte       `json:"key_base64,omitempty"`
-	Headers    []jsonHeader `json:"headers,omitempty"`
-	Body       *string      `json:"body,omitempty"`
-	BodyBase64 []byte       `json:"body_base64,omitempty"`
-	// Of a message that has been delivered before.
-	FirstDelivered string `json:"first_delivered,omitempty"`
-	LastFailure    string `json:"last_failure,omitempty"`
-	Round          uint32 `json:"round,omitempty"`
-	Partition      uint32 `json:"partition,omitempty"`
-	// KeyText is the key again, if that is UTF-8.
-	KeyText  *string `json:"key,omitempty"`
-	Priority uint8   `json:"priority,omitempty"`
-}
-
-type jsonHeader struct {
-	Name  string `json:"name"`
-	Value []byte `json:"value_base64"`
-	// Text is the value again, if that is UTF-8.
-	Text *string `json:"value,omitempty"`
-}
-
-func newJSONHeader(name string, value []byte) jsonHeader {
-	text, _ := jsonBody(value)
-	return jsonHeader{name, append([]byte{}, value...), text} // nil would be null
-}
-
-// writeDelivery writes one received message to out, as one line. format is "body" for the bare body, or "json". A
-// terminal gets a body without its control characters. The caller flushes out.
-func (a *app) writeDelivery(out *bufio.Writer, format string, d *client.Delivery) error {
-	if format == "body" {
-		body := d.Body
-		if a.outIsTerminal {
-			body = plainLines(body)
-		}
-		if _, err := out.Write(body); err != nil {
-			return err
-		}
-		return out.WriteByte('\n')
-	}
-	m := jsonMessage{
-		Address: d.Address, Receipt: d.Receipt, Attempt: d.Attempt, Published: d.Published.UTC().Format(time.RFC3339Nano), Key: d.Key,
-	}
-	for _, h := range d.Headers {
-		m.Headers = append(m.Headers, newJSONHeader(h.Name, h.Value))
-	}
-	if len(d.Key) > 0 {
-		m.KeyText, _ = jsonBody(d.Key)
-	}
-	m.Body, m.BodyBase64 = jsonBody(d.Body)
-	m.LastFailure, m.Round, m.Partition, m.Priority = d.LastFailure, d.Round, d.Partition, d.Priority
-	if !d.FirstDelivered.IsZero() && (d.Attempt > 1 || d.Round > 0) {
-		m.FirstDelivered = d.FirstDelivered.UTC().Format(time.RFC3339Nano)
-	}
-	return json.NewEncoder(jsonWriter(out)).Encode(m)
-}
-
-func jsonBody(b []byte) (*string, []byte) {
-	if !utf8.Valid(b) {
-		return nil, b
-	}
-	s := string(b)
-	return &s, nil
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -29,7 +31,7 @@ func TestReference(t *testing.T) {
 		"host answered, and 4 for a refused call or a failed check.\n" +
 		"A [cancelled command](scripting.md#ctrl-c) says so, and exits with 3, 4 or 1.\n" +
 		"The flags of [tierq](#tierq) apply to every command. A name in parentheses is an alias.\n")
-	root := (&app{}).rootCommand()
+	root := rootCommand(&cli.App{})
 	writeIndex(&b, root)
 	describe(&b, root)
 	if *updateFlag {
@@ -46,7 +48,7 @@ func writeIndex(b *strings.Builder, root *cobra.Command) {
 		if !c.Runnable() {
 			return c.Name()
 		}
-		return fmt.Sprintf("[%s](#%s)", listedName(c), strings.ReplaceAll(c.CommandPath(), " ", "-"))
+		return fmt.Sprintf("[%s](#%s)", cmdline.ListedName(c), strings.ReplaceAll(c.CommandPath(), " ", "-"))
 	}
 	b.WriteString("\n| command | purpose | subcommands |\n|---|---|---|\n")
 	for _, c := range root.Commands() {
@@ -134,7 +136,7 @@ func TestRunbookCommands(t *testing.T) {
 			for len(path) < len(words) && strings.ToLower(words[len(path)]) == words[len(path)] && words[len(path)][0] != '-' {
 				path = append(path, words[len(path)])
 			}
-			c, rest, err := (&app{}).rootCommand().Find(path)
+			c, rest, err := rootCommand(&cli.App{}).Find(path)
 			require.NoError(t, err, "%s: %s", page, line)
 			require.True(t, len(rest) == 0 || !c.HasSubCommands(), "%s: %s", page, line) // the rest are arguments
 			require.True(t, c.Runnable(), "%s: %s", page, line)

@@ -2,15 +2,15 @@ package main
 
 import (
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/notation"
@@ -20,7 +20,7 @@ import (
 
 // reword puts a host's refusal into the words of command c. A host speaks to callers of every kind: it names the
 // fields of the API, and advises creating whatever is missing.
-func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
+func reword(a *cli.App, c *cobra.Command, refused code.Code, line string) string {
 	switch refused {
 	case code.InvalidArgument, code.QueueExistsMismatch, code.GroupExistsMismatch:
 		return withFlagNames(c, line)
@@ -29,9 +29,9 @@ func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
 	case code.UnknownQueue, code.UnknownGroup:
 		return withFittingAdvice(c, line)
 	case code.NotPermitted:
-		return line + asPartitionNote(c, a.tenant)
+		return line + asPartitionNote(c, a.Tenant)
 	case code.AuthFailed, code.TokenExpired:
-		return line + a.tokenSource()
+		return line + a.TokenSource()
 	}
 	return line
 }
@@ -39,7 +39,7 @@ func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
 // asPartitionNote explains the refusal of a tenant to a user who may have meant QUEUE/PARTITION.
 func asPartitionNote(c *cobra.Command, tenant string) string {
 	name := c.Flags().Arg(0)
-	if tenant == "" || c.Flags().Changed("tenant") || placeholder(c, 0) != "queue" || !isNumber(name) {
+	if tenant == "" || c.Flags().Changed("tenant") || cmdline.Placeholder(c, 0) != "queue" || !cmdline.IsNumber(name) {
 		return ""
 	}
 	return fmt.Sprintf(" (%s/%s is read as TENANT/QUEUE: if you meant a partition, write only %[1]s)", tenant, name)
@@ -63,7 +63,7 @@ func withFittingAdvice(c *cobra.Command, line string) string {
 	}
 	look := "`tierq queue list` shows the queues"
 	if found[1] == "group" {
-		if placeholder(c, 0) != "queue" {
+		if cmdline.Placeholder(c, 0) != "queue" {
 			return line
 		}
 		look = advice.Command("tierq group list %s", c.Flags().Arg(0)) + " shows the groups"
@@ -88,7 +88,7 @@ func formatIn(unit definitions.Unit, n uint64) string {
 	case definitions.Bytes:
 		return notation.FormatSize(n)
 	case definitions.Millis, definitions.Lease:
-		return formatMillis(n)
+		return cli.FormatMillis(n)
 	case definitions.Factor:
 		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64)
 	case definitions.Percent:
@@ -98,13 +98,6 @@ func formatIn(unit definitions.Unit, n uint64) string {
 }
 
 func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }
-
-func formatMillis(ms uint64) string {
-	if ms > math.MaxInt64/uint64(time.Millisecond) {
-		return strconv.FormatUint(ms, 10) + "ms"
-	}
-	return notation.FormatDuration(time.Duration(ms) * time.Millisecond)
-}
 
 var (
 	// fieldAndValues matches a field as Go or the API spells it, with the values that follow. It also matches quoted

@@ -7,11 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func replicateCommand(a *app) *cobra.Command {
+func replicateCommand(a *cli.App) *cobra.Command {
 	var dryRun, noWait bool
 	c := &cobra.Command{
 		Use:   "replicate",
@@ -23,15 +24,15 @@ func replicateCommand(a *app) *cobra.Command {
 			"ends; run the command again to see the progress. The exit code is 4 if --timeout (default 1h) ends\n" +
 			"first.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
+			return a.WithClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				res, err := c.Replicate(ctx, dryRun)
 				if err != nil {
 					return err
 				}
-				if err := a.print(replicateTable(res)); err != nil || dryRun || noWait {
+				if err := a.Print(replicateTable(res)); err != nil || dryRun || noWait {
 					return err
 				}
-				return a.awaitReplication(ctx, c, res)
+				return awaitReplication(ctx, a, c, res)
 			})
 		},
 	}
@@ -40,20 +41,20 @@ func replicateCommand(a *app) *cobra.Command {
 	return c
 }
 
-func replicateTable(res *tierqv1.ReplicateResponse) *table {
-	t := newTable("QUEUE", "TENANT", "PARTITIONS_LEFT", "REPLICAS", "WITNESSES")
+func replicateTable(res *tierqv1.ReplicateResponse) *cli.Table {
+	t := cli.NewTable("QUEUE", "TENANT", "PARTITIONS_LEFT", "REPLICAS", "WITNESSES")
 	for _, q := range res.Queues {
-		t.add(q.Queue, q.Tenant, q.PartitionsLeft, res.Replicas, res.Witnesses)
+		t.AddRow(q.Queue, q.Tenant, q.PartitionsLeft, res.Replicas, res.Witnesses)
 	}
 	return t
 }
 
 // awaitReplication says what is left whenever that changes, until nothing is.
-func (a *app) awaitReplication(ctx context.Context, c *client.Client, res *tierqv1.ReplicateResponse) error {
+func awaitReplication(ctx context.Context, a *cli.App, c *client.Client, res *tierqv1.ReplicateResponse) error {
 	for said := ""; ; {
 		if text := replicationProgress(res); text != said {
 			said = text
-			fmt.Fprintln(a.err, text)
+			fmt.Fprintln(a.Err, text)
 		}
 		if res.PartitionsLeft == 0 {
 			return nil
@@ -61,11 +62,11 @@ func (a *app) awaitReplication(ctx context.Context, c *client.Client, res *tierq
 		var err error
 		select {
 		case <-ctx.Done():
-		case <-time.After(drainPause):
+		case <-time.After(cli.PollInterval):
 			res, err = c.Replicate(ctx, false)
 		}
 		if ctx.Err() != nil {
-			return checkFailed(said + ": replication continues in the fleet; run `tierq replicate` again to watch")
+			return cli.CheckFailed(said + ": replication continues in the fleet; run `tierq replicate` again to watch")
 		}
 		if err != nil {
 			return err

@@ -9,6 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
+	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/timetable"
 	"github.com/tierq/tierq/node/api"
@@ -16,8 +19,9 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-func scheduleCommand(a *app) *cobra.Command {
-	return parent("schedule", "manage schedules, which publish a message by a cron expression or at an interval",
+func scheduleCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("schedule",
+		"manage schedules, which publish a message by a cron expression or at an interval",
 		scheduleCreate(a), schedulePut(a), scheduleList(a), scheduleDescribe(a),
 		scheduleSwitch(a, "pause", "pause a schedule; runs that fall into the pause are skipped",
 			(*client.Client).PauseSchedule),
@@ -28,10 +32,10 @@ func scheduleCommand(a *app) *cobra.Command {
 
 // scheduleArgs checks QUEUE SCHEDULE.
 func scheduleArgs(c *cobra.Command, args []string) error {
-	if err := queueArgs(c, args); err != nil {
+	if err := cli.QueueArgs(c, args); err != nil {
 		return err
 	}
-	return checkName("schedule", args[1])
+	return cli.CheckName("schedule", args[1])
 }
 
 type scheduleFlags struct {
@@ -44,7 +48,7 @@ type scheduleFlags struct {
 const scheduleHelp = `A schedule publishes one message at each scheduled run of --cron or --every. The message's key
 is the schedule's name. The message also gets the headers tierq-schedule and tierq-scheduled-unix-ms.`
 
-func scheduleCreate(a *app) *cobra.Command {
+func scheduleCreate(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create QUEUE SCHEDULE",
 		Short: "create a schedule; an existing schedule stays as it is",
@@ -55,7 +59,7 @@ func scheduleCreate(a *app) *cobra.Command {
 	return withScheduleFlags(a, c, createSchedule)
 }
 
-func schedulePut(a *app) *cobra.Command {
+func schedulePut(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "put QUEUE SCHEDULE",
 		Short: "create a schedule, or replace it",
@@ -77,7 +81,7 @@ func createSchedule(c *client.Client, ctx context.Context,
 	}
 	if keys := definitions.DifferingScheduleKeys(have.Spec, req.Spec); len(keys) > 0 {
 		flags := strings.NewReplacer("_", "-", "headers", "header").Replace(strings.Join(keys, ", --"))
-		return nil, checkFailedf("schedule %q exists with a different --%s: "+
+		return nil, cli.CheckFailedf("schedule %q exists with a different --%s: "+
 			"to replace the schedule, use put instead of create", req.Name, flags)
 	}
 	return &tierqv1.PutScheduleResponse{Schedule: have}, nil
@@ -88,7 +92,7 @@ type scheduleWriter func(*client.Client, context.Context,
 	*tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error)
 
 // withScheduleFlags completes a command that stores the schedule of its flags.
-func withScheduleFlags(a *app, c *cobra.Command, write scheduleWriter) *cobra.Command {
+func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobra.Command {
 	var f scheduleFlags
 	c.Args = scheduleArgs
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -96,18 +100,18 @@ func withScheduleFlags(a *app, c *cobra.Command, write scheduleWriter) *cobra.Co
 			return err
 		}
 		for _, warning := range definitions.ScheduleWarnings(&f.spec) {
-			a.complain("warning: " + warning)
+			a.Note("warning: " + warning)
 		}
-		return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+		return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			res, err := write(c, ctx,
 				&tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: f.spec.Canonical()})
 			if err != nil {
 				return err
 			}
 			t := scheduleTable([]*tierqv1.Schedule{res.Schedule})
-			t.also("created", res.Created)
-			t.also("changed", res.Changed)
-			return a.printOne(t)
+			t.AddJSONField("created", res.Created)
+			t.AddJSONField("changed", res.Changed)
+			return a.PrintOne(t)
 		})
 	}
 	fs := c.Flags()
@@ -133,9 +137,9 @@ func (f *scheduleFlags) check() error {
 	missed := slices.Index(definitions.MissedWords, f.missed)
 	switch {
 	case missed < 0:
-		return usagef("--missed %q: must be latest, all or none", f.missed)
+		return cli.Usagef("--missed %q: must be latest, all or none", f.missed)
 	case f.every < 0 || f.ttl < 0:
-		return usagef("--every and --ttl cannot be negative")
+		return cli.Usagef("--every and --ttl cannot be negative")
 	}
 	f.spec.Missed, f.spec.Body, f.spec.BodyText = tierqv1.Missed(missed), []byte(f.spec.BodyText), ""
 	f.spec.EveryMs, f.spec.TtlMs = uint64(f.every.Milliseconds()), uint64(f.ttl.Milliseconds())
@@ -150,13 +154,13 @@ func (f *scheduleFlags) check() error {
 	case key == "":
 		return nil
 	case strings.HasPrefix(key, "headers"):
-		return usagef("--header: %s", why)
+		return cli.Usagef("--header: %s", why)
 	default:
-		return usagef("--%s: %s", strings.ReplaceAll(key, ", ", ", --"), why)
+		return cli.Usagef("--%s: %s", strings.ReplaceAll(key, ", ", ", --"), why)
 	}
 }
 
-func scheduleList(a *app) *cobra.Command {
+func scheduleList(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "list a queue's schedules with their next runs",
@@ -169,55 +173,55 @@ func scheduleList(a *app) *cobra.Command {
 			"    ahead     a wrong clock has triggered a future run, so nothing runs until that time\n\n" +
 			"REFUSAL is the last refusal that the current leader has seen. --json adds each schedule's message\n" +
 			"and options.",
-		Args: queueArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		Args: cli.QueueArgs,
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.ListSchedules(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			if i := slices.IndexFunc(list, (*tierqv1.Schedule).GetAhead); i >= 0 {
-				a.complain(api.ScheduleAhead(a.tenant, args[0], list[i].Name))
+				a.Note(api.ScheduleAhead(a.Tenant, args[0], list[i].Name))
 			}
-			return a.print(scheduleTable(list))
+			return a.Print(scheduleTable(list))
 		}),
 	}
 }
 
-func scheduleDescribe(a *app) *cobra.Command {
+func scheduleDescribe(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe QUEUE SCHEDULE",
 		Short: "show a schedule with its next runs, options and message",
 		Args:  scheduleArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.LookUpSchedule(ctx, args[0], args[1])
 			if s == nil {
-				return cmp.Or(err, api.UnknownSchedule(a.tenant, args[0], args[1]))
+				return cmp.Or(err, api.UnknownSchedule(a.Tenant, args[0], args[1]))
 			}
 			t, spec := scheduleTable([]*tierqv1.Schedule{s}), s.Spec.Canonical()
-			if !a.json { // JSON has these as fields already.
+			if !a.JSON { // JSON has these as fields already.
 				var headers []string
 				for _, h := range spec.Headers {
 					headers = append(headers, h.Name+"="+string(h.Value))
 				}
 				if s.Skipping != nil {
-					t.columns = append(t.columns, "PENDING_ADDRESS", "PENDING_GROUPS")
-					t.rows[0] = append(t.rows[0], s.Skipping.Address, strings.Join(s.Skipping.Groups, ","))
+					t.Columns = append(t.Columns, "PENDING_ADDRESS", "PENDING_GROUPS")
+					t.Rows[0] = append(t.Rows[0], s.Skipping.Address, strings.Join(s.Skipping.Groups, ","))
 				}
-				t.columns = append(t.columns, "MISSED", "SKIP_IF_PENDING", "PRIORITY", "TTL_MS", "HEADERS", "BODY")
-				t.rows[0] = append(t.rows[0], definitions.MissedWord(spec.Missed), spec.SkipIfPending, spec.Priority,
+				t.Columns = append(t.Columns, "MISSED", "SKIP_IF_PENDING", "PRIORITY", "TTL_MS", "HEADERS", "BODY")
+				t.Rows[0] = append(t.Rows[0], definitions.MissedWord(spec.Missed), spec.SkipIfPending, spec.Priority,
 					spec.TtlMs, strings.Join(headers, ","), string(spec.Body))
 			}
-			return a.printOptions(t)
+			return a.PrintVertical(t)
 		}),
 	}
 }
 
-func scheduleTable(list []*tierqv1.Schedule) *table {
-	t := newTable("SCHEDULE", "WHEN", "ZONE", "STATE", "NEXT", "THEN", "LAST", "FIRED", "SKIPPED", "REFUSAL")
+func scheduleTable(list []*tierqv1.Schedule) *cli.Table {
+	t := cli.NewTable("SCHEDULE", "WHEN", "ZONE", "STATE", "NEXT", "THEN", "LAST", "FIRED", "SKIPPED", "REFUSAL")
 	for _, s := range list {
 		spec, when := s.Spec.Canonical(), s.Spec.GetCron()
 		if when == "" {
-			when = "every " + formatMillis(spec.EveryMs)
+			when = "every " + cli.FormatMillis(spec.EveryMs)
 		}
 		zone, err := timetable.LoadZone(spec.Zone)
 		if err != nil { // The host has a newer database.
@@ -234,24 +238,24 @@ func scheduleTable(list []*tierqv1.Schedule) *table {
 			refusal = local(r.UnixMs).(string) + " " + r.Name + ": " + r.Text
 		}
 		next := append(slices.Clone(s.NextUnixMs), 0, 0)
-		t.add(s.Name, when, spec.Zone, scheduleState(s), local(next[0]), local(next[1]), local(s.LastUnixMs), s.Fired,
-			s.Skipped, refusal)
-		body := bodyCells(spec.Body)
-		t.also("cron", spec.Cron)
-		t.also("every_ms", spec.EveryMs)
-		t.also("missed", definitions.MissedWord(spec.Missed))
-		t.also("skip_if_pending", spec.SkipIfPending)
-		t.also("priority", spec.Priority)
-		t.also("ttl_ms", spec.TtlMs)
-		t.also("body", body[0])
-		t.also("body_base64", body[1])
-		t.also("partition", s.Partition)
-		t.also("last_address", s.LastAddress)
+		t.AddRow(s.Name, when, spec.Zone, scheduleState(s), local(next[0]), local(next[1]), local(s.LastUnixMs),
+			s.Fired, s.Skipped, refusal)
+		body := view.BodyCells(spec.Body)
+		t.AddJSONField("cron", spec.Cron)
+		t.AddJSONField("every_ms", spec.EveryMs)
+		t.AddJSONField("missed", definitions.MissedWord(spec.Missed))
+		t.AddJSONField("skip_if_pending", spec.SkipIfPending)
+		t.AddJSONField("priority", spec.Priority)
+		t.AddJSONField("ttl_ms", spec.TtlMs)
+		t.AddJSONField("body", body[0])
+		t.AddJSONField("body_base64", body[1])
+		t.AddJSONField("partition", s.Partition)
+		t.AddJSONField("last_address", s.LastAddress)
 		if s.Skipping != nil {
-			t.also("pending_address", s.Skipping.Address)
-			t.also("pending_groups", strings.Join(s.Skipping.Groups, ","))
+			t.AddJSONField("pending_address", s.Skipping.Address)
+			t.AddJSONField("pending_groups", strings.Join(s.Skipping.Groups, ","))
 		}
-		alsoHeaders(t, spec.Headers)
+		view.AddHeaders(t, spec.Headers)
 	}
 	return t
 }
@@ -270,58 +274,51 @@ func scheduleState(s *tierqv1.Schedule) string {
 	return "active"
 }
 
-func scheduleSwitch(a *app, use, short string,
+func scheduleSwitch(a *cli.App, use, short string,
 	do func(*client.Client, context.Context, string, string) (*tierqv1.Schedule, error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   use + " QUEUE SCHEDULE",
 		Short: short,
 		Args:  scheduleArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := do(c, ctx, args[0], args[1])
 			if err != nil {
 				return err
 			}
-			return a.printOne(scheduleTable([]*tierqv1.Schedule{s}))
+			return a.PrintOne(scheduleTable([]*tierqv1.Schedule{s}))
 		}),
 	}
 }
 
-func scheduleRun(a *app) *cobra.Command {
+func scheduleRun(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "run QUEUE SCHEDULE",
 		Short: "publish a schedule's message once, now",
 		Args:  scheduleArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			res, err := c.RunSchedule(ctx, args[0], args[1])
 			if err != nil {
 				return err
 			}
-			t := newTable("SCHEDULE", "ADDRESS", "PARTITION")
-			t.add(args[1], res.Address, res.Partition)
-			return a.printOne(t)
+			t := cli.NewTable("SCHEDULE", "ADDRESS", "PARTITION")
+			t.AddRow(args[1], res.Address, res.Partition)
+			return a.PrintOne(t)
 		}),
 	}
 }
 
-func scheduleDelete(a *app) *cobra.Command {
+func scheduleDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete QUEUE SCHEDULE",
 		Short: "delete a schedule; the messages that it has published stay",
 		Args:  scheduleArgs,
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteSchedule(ctx, args[0], args[1]); err != nil {
 				return err
 			}
-			t := newTable("SCHEDULE", "RESULT")
-			t.add(args[1], "deleted")
-			return a.printOne(t)
+			t := cli.NewTable("SCHEDULE", "RESULT")
+			t.AddRow(args[1], "deleted")
+			return a.PrintOne(t)
 		}),
 	}
-}
-
-func listScheduleNames(ctx context.Context, c *client.Client, args []string) ([]string, error) {
-	if len(args) == 0 {
-		return nil, nil
-	}
-	return namesOf(c.ListSchedules(ctx, args[0]))
 }

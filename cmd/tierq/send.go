@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -34,7 +35,7 @@ type sendFlags struct {
 
 	atomic     bool
 	expectLast uint64
-	in         partitionFlag
+	in         cli.PartitionFlag
 }
 
 const sendHelp = `Publish MESSAGE, or with --file a whole file unchanged. "--file -" reads stdin, but a MESSAGE of "-"
@@ -48,42 +49,42 @@ A line counts as ACKED once a quorum has it on disk. During a failover, each lin
 to --timeout with the same sequence number, so no line is stored twice. DUPLICATES counts the
 retried lines that were stored already.`
 
-func sendCommand(a *app) *cobra.Command {
+func sendCommand(a *cli.App) *cobra.Command {
 	var f sendFlags
 	c := &cobra.Command{
 		Use:   "send QUEUE [MESSAGE]",
 		Short: "publish a message, a file, or every line of a file or stdin",
 		Long:  sendHelp,
-		Args:  queueArgs,
+		Args:  cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := f.message()
 			switch {
 			case err != nil:
 				return err
 			case f.lines && len(args) == 2:
-				return usagef("MESSAGE and --lines cannot be combined")
+				return cli.Usagef("MESSAGE and --lines cannot be combined")
 			case cmd.Flags().Changed("file") && f.file == "":
-				return usagef("--file is empty: name a file, or - for stdin")
+				return cli.Usagef("--file is empty: name a file, or - for stdin")
 			case f.file != "" && len(args) == 2:
-				return usagef("MESSAGE and --file cannot be combined")
+				return cli.Usagef("MESSAGE and --file cannot be combined")
 			case f.raw && !f.lines:
-				return usagef("--raw needs --lines: a single message is always sent as it is")
+				return cli.Usagef("--raw needs --lines: a single message is always sent as it is")
 			case f.atomic && !f.lines:
-				return usagef("--atomic needs --lines: a single message is always atomic")
-			case f.lines && !f.atomic && f.in.given != nil:
-				return usagef("--partition with --lines needs --atomic")
+				return cli.Usagef("--atomic needs --lines: a single message is always atomic")
+			case f.lines && !f.atomic && f.in.Number != nil:
+				return cli.Usagef("--partition with --lines needs --atomic")
 			case f.lines && !f.atomic && cmd.Flags().Changed("expect-last"):
-				return usagef("--expect-last with --lines needs --atomic")
+				return cli.Usagef("--expect-last with --lines needs --atomic")
 			case f.lines || f.file != "":
-				return a.sendInput(cmd.Context(), args[0], m, f, f.conditions(cmd.Flags().Changed))
+				return sendFromInput(cmd.Context(), a, args[0], m, f, f.conditions(cmd.Flags().Changed))
 			case len(args) == 1:
-				return usagef("no message: give one as argument, or --file FILE, or --file - for all of stdin, " +
+				return cli.Usagef("no message: give one as argument, or --file FILE, or --file - for all of stdin, " +
 					"or --lines for each line of stdin")
 			case args[1] == "-":
-				a.complain("the message is the text \"-\": to send stdin, use --file -")
+				a.Note("the message is the text \"-\": to send stdin, use --file -")
 			}
 			m.Body = []byte(args[1])
-			return a.sendOne(cmd.Context(), args[0], m, f.conditions(cmd.Flags().Changed))
+			return sendOne(cmd.Context(), a, args[0], m, f.conditions(cmd.Flags().Changed))
 		},
 	}
 	fs := c.Flags()
@@ -104,7 +105,7 @@ func sendCommand(a *app) *cobra.Command {
 	fs.BoolVar(&f.unordered, "unordered", false,
 		"with --lines: send several requests at once; lines may be stored out of order")
 	fs.BoolVar(&f.atomic, "atomic", false, "with --lines: store all lines or none; at most 8,192 lines")
-	f.in.add(c, "chosen by key, otherwise by dedup id, otherwise round robin")
+	f.in.Register(c, "chosen by key, otherwise by dedup id, otherwise round robin")
 	fs.Uint64Var(&f.expectLast, "expect-last", 0,
 		"publish only if this is the queue's last address (offset); 0 expects an empty queue")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even if stderr is not a terminal")
@@ -115,25 +116,25 @@ func sendCommand(a *app) *cobra.Command {
 func (f *sendFlags) message() (client.Message, error) {
 	m := client.Message{Delay: f.delay, TTL: f.ttl, Priority: uint8(f.priority)}
 	if f.priority < 0 || f.priority > client.MaxPriority {
-		return m, usagef("--priority %d: must be 0 to %d", f.priority, client.MaxPriority)
+		return m, cli.Usagef("--priority %d: must be 0 to %d", f.priority, client.MaxPriority)
 	}
 	if f.delay < 0 || f.ttl < 0 {
-		return m, usagef("--delay and --ttl cannot be negative")
+		return m, cli.Usagef("--delay and --ttl cannot be negative")
 	}
 	if f.due != "" {
 		var err error
 		if m.Due, err = notation.ParseTime(f.due); err != nil {
-			return m, usagef("--due %v", err)
+			return m, cli.Usagef("--due %v", err)
 		}
 		if f.delay != 0 {
-			return m, usagef("--delay and --due cannot be combined")
+			return m, cli.Usagef("--delay and --due cannot be combined")
 		}
 	}
 	if f.batch < 1 || f.batch > 8192 {
-		return m, usagef("--batch %d: must be 1 to 8192", f.batch)
+		return m, cli.Usagef("--batch %d: must be 1 to 8192", f.batch)
 	}
 	if f.lines && f.dedupID != "" {
-		return m, usagef("--dedup-id with --lines would drop every line but the first")
+		return m, cli.Usagef("--dedup-id with --lines would drop every line but the first")
 	}
 	if f.key != "" {
 		m.Key = []byte(f.key)
@@ -150,7 +151,7 @@ func parseHeaders(flags []string) (headers []client.Header, _ error) {
 	for _, h := range flags {
 		name, value, ok := strings.Cut(h, "=")
 		if !ok || name == "" {
-			return nil, usagef("--header %q: must be name=value", h)
+			return nil, cli.Usagef("--header %q: must be name=value", h)
 		}
 		headers = append(headers, client.Header{Name: name, Value: []byte(value)})
 	}
@@ -159,35 +160,35 @@ func parseHeaders(flags []string) (headers []client.Header, _ error) {
 
 const sendTimeout = 60 * time.Second
 
-// sendInput publishes a file or stdin, whole or line by line.
-func (a *app) sendInput(ctx context.Context, queue string, m client.Message, f sendFlags,
+// sendFromInput publishes a file or stdin, whole or line by line.
+func sendFromInput(ctx context.Context, a *cli.App, queue string, m client.Message, f sendFlags,
 	on client.PublishOptions) error {
-	in, err := a.openInput(ctx, f.file)
+	in, err := openInput(ctx, a, f.file)
 	if err != nil {
 		return err
 	}
 	defer in.close()
 	switch {
 	case f.atomic:
-		return a.sendAtomic(ctx, queue, m, on, in.lines(f.raw, a.complain))
+		return sendAtomic(ctx, a, queue, m, on, in.lines(f.raw, a.Note))
 	case f.lines:
-		return a.sendLines(ctx, queue, m, f, in.lines(f.raw, a.complain))
+		return sendLines(ctx, a, queue, m, f, in.lines(f.raw, a.Note))
 	}
 	if m.Body, err = in.body(); err != nil {
-		return ifCancelled(err, "nothing was sent")
+		return cli.OnCancel(err, "nothing was sent")
 	}
-	return a.sendOne(ctx, queue, m, on)
+	return sendOne(ctx, a, queue, m, on)
 }
 
-func (a *app) sendOne(ctx context.Context, queue string, m client.Message, on client.PublishOptions) error {
-	o, err := a.options()
+func sendOne(ctx context.Context, a *cli.App, queue string, m client.Message, on client.PublishOptions) error {
+	o, err := a.ClientOptions()
 	if err != nil {
 		return err
 	}
-	o.FailFast = a.timeout == 0 // somebody who names a time wants it used
-	o.PublishTimeout = a.tryFor(sendTimeout)
-	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
-	return withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	o.FailFast = a.Timeout == 0 // somebody who names a time wants it used
+	o.PublishTimeout = a.TimeoutOr(sendTimeout)
+	o.OnPublishRefused = noteWaits(a, o.PublishTimeout)
+	return cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, o.PublishTimeout)
 		defer cancel()
 		rs, err := c.PublishWith(ctx, queue, on, m)
@@ -195,9 +196,9 @@ func (a *app) sendOne(ctx context.Context, queue string, m client.Message, on cl
 			return err
 		}
 		r := rs[0]
-		t := newTable("QUEUE", "ADDRESS", "DUPLICATE", "DATA_COPIES", "SHARD", "INDEX", "PARTITION")
-		t.add(queue, r.Address, r.Duplicate, r.DataCopies, r.Shard, r.Index, r.Partition)
-		return a.printOne(t)
+		t := cli.NewTable("QUEUE", "ADDRESS", "DUPLICATE", "DATA_COPIES", "SHARD", "INDEX", "PARTITION")
+		t.AddRow(queue, r.Address, r.Duplicate, r.DataCopies, r.Shard, r.Index, r.Partition)
+		return a.PrintOne(t)
 	})
 }
 
@@ -228,30 +229,29 @@ type sentLine struct {
 	bytes  int
 }
 
-func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f sendFlags, lines *lineReader) error {
-	o, err := a.options()
+func sendLines(ctx context.Context, a *cli.App, queue string, m client.Message, f sendFlags, lines *lineReader) error {
+	o, err := a.ClientOptions()
 	if err != nil {
 		return err
 	}
-	o.PublishTimeout = a.tryFor(sendTimeout)
-	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
+	o.PublishTimeout = a.TimeoutOr(sendTimeout)
+	o.OnPublishRefused = noteWaits(a, o.PublishTimeout)
 	o.MaxBatchMessages, o.Unordered, o.RefreshEvery = f.batch, f.unordered, 30*time.Second
 	began := time.Now()
 	s := &lineSender{queue: queue, m: m, lines: lines, window: newSendWindow(o.PublishTimeout)}
-	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	err = cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
 		s.c = c
-		done := startProgress(a.screen, f.progress, s.line)
+		done := cli.StartProgress(a.Screen, f.progress, s.line)
 		defer done()
 		return s.run(ctx)
 	})
 	took := time.Since(began)
-	t := newTable("QUEUE", "ACKED", "DUPLICATES", "REFUSED", "UNKNOWN", "BYTES", "SECONDS", "PER_SECOND")
-	t.add(queue, s.acked.Load(), s.duplicates.Load(), s.refused.Load(), s.unknown.Load(), s.bytes.Load(), round(took.Seconds()), round(float64(s.acked.Load())/took.Seconds()))
-	return errors.Join(a.printOne(t), ifCancelled(err, "%d lines are stored, %d more may be, and the rest is not",
+	t := cli.NewTable("QUEUE", "ACKED", "DUPLICATES", "REFUSED", "UNKNOWN", "BYTES", "SECONDS", "PER_SECOND")
+	t.AddRow(queue, s.acked.Load(), s.duplicates.Load(), s.refused.Load(), s.unknown.Load(), s.bytes.Load(),
+		cli.TwoDecimals(took.Seconds()), cli.TwoDecimals(float64(s.acked.Load())/took.Seconds()))
+	return errors.Join(a.PrintOne(t), cli.OnCancel(err, "%d lines are stored, %d more may be, and the rest is not",
 		s.acked.Load(), s.unknown.Load()))
 }
-
-func round(v float64) float64 { return float64(int64(v*100)) / 100 }
 
 func (s *lineSender) line() (int64, int64, string) {
 	// The input may be larger than its lines, by CRs or as UTF-16.

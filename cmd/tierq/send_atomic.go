@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/queue/client"
 )
 
@@ -13,7 +14,7 @@ const maxAtomicLines = 8192
 
 // conditions are what one publish may depend on.
 func (f *sendFlags) conditions(changed func(string) bool) client.PublishOptions {
-	o := client.PublishOptions{Atomic: f.atomic, Partition: f.in.given}
+	o := client.PublishOptions{Atomic: f.atomic, Partition: f.in.Number}
 	if changed("expect-last") {
 		o.ExpectedLastAddress = &f.expectLast
 	}
@@ -21,9 +22,9 @@ func (f *sendFlags) conditions(changed func(string) bool) client.PublishOptions 
 }
 
 // sendAtomic publishes all lines in one request: all of them are stored, or none.
-func (a *app) sendAtomic(ctx context.Context, queue string, m client.Message, on client.PublishOptions,
+func sendAtomic(ctx context.Context, a *cli.App, queue string, m client.Message, on client.PublishOptions,
 	lines *lineReader) error {
-	o, err := a.options()
+	o, err := a.ClientOptions()
 	if err != nil {
 		return err
 	}
@@ -34,29 +35,30 @@ func (a *app) sendAtomic(ctx context.Context, queue string, m client.Message, on
 			break
 		}
 		if err != nil {
-			return ifCancelled(err, "nothing was sent")
+			return cli.OnCancel(err, "nothing was sent")
 		}
 		if len(msgs) == maxAtomicLines {
-			return usagef("--atomic: %s has more than %d lines", lines.in.name, maxAtomicLines)
+			return cli.Usagef("--atomic: %s has more than %d lines", lines.in.name, maxAtomicLines)
 		}
 		m.Body = body
 		msgs = append(msgs, m)
 	}
 	if len(msgs) == 0 {
-		return usagef("--atomic: %s has no line", lines.in.name)
+		return cli.Usagef("--atomic: %s has no line", lines.in.name)
 	}
-	o.FailFast, o.MaxBatchMessages, o.PublishTimeout = a.timeout == 0, maxAtomicLines, a.tryFor(sendTimeout)
-	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
-	return withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	o.FailFast, o.MaxBatchMessages, o.PublishTimeout = a.Timeout == 0, maxAtomicLines, a.TimeoutOr(sendTimeout)
+	o.OnPublishRefused = noteWaits(a, o.PublishTimeout)
+	return cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, o.PublishTimeout)
 		defer cancel()
 		rs, err := c.PublishWith(ctx, queue, on, msgs...)
 		if err != nil {
 			return err
 		}
-		t := newTable("QUEUE", "ACKED", "FIRST_ADDRESS", "LAST_ADDRESS", "DUPLICATE", "DATA_COPIES", "SHARD", "INDEX")
+		t := cli.NewTable("QUEUE", "ACKED", "FIRST_ADDRESS", "LAST_ADDRESS", "DUPLICATE", "DATA_COPIES", "SHARD",
+			"INDEX")
 		first, last := rs[0], rs[len(rs)-1]
-		t.add(queue, len(rs), first.Address, last.Address, last.Duplicate, last.DataCopies, last.Shard, last.Index)
-		return a.printOne(t)
+		t.AddRow(queue, len(rs), first.Address, last.Address, last.Duplicate, last.DataCopies, last.Shard, last.Index)
+		return a.PrintOne(t)
 	})
 }

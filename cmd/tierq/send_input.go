@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync/atomic"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -24,19 +25,19 @@ type sendInput struct {
 }
 
 // openInput opens the file of --file. Without a path, or with "-", the input is stdin. Reads end with ctx.
-func (a *app) openInput(ctx context.Context, path string) (*sendInput, error) {
+func openInput(ctx context.Context, a *cli.App, path string) (*sendInput, error) {
 	if path == "" || path == "-" {
-		stdin := newStoppable(ctx, a.in)
-		return &sendInput{name: "stdin", r: stdin, close: func() error { return nil }, size: inputSize(a.in)}, nil
+		stdin := cli.ContextReader(ctx, a.In)
+		return &sendInput{name: "stdin", r: stdin, close: func() error { return nil }, size: inputSize(a.In)}, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return nil, usagef("--file: %s is a directory", path)
+		return nil, cli.Usagef("--file: %s is a directory", path)
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, usagef("--file: %v", err)
+		return nil, cli.Usagef("--file: %v", err)
 	}
-	return &sendInput{name: path, r: newStoppable(ctx, f), close: f.Close, size: inputSize(f)}, nil
+	return &sendInput{name: path, r: cli.ContextReader(ctx, f), close: f.Close, size: inputSize(f)}, nil
 }
 
 func (in *sendInput) Read(p []byte) (int, error) {

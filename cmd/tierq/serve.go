@@ -8,40 +8,41 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func serveCommand(a *app) *cobra.Command {
+func serveCommand(a *cli.App) *cobra.Command {
 	const short = "run a full host (broker) of a fleet, or a single server"
 	return withSingle(a, hostCommand(a, "serve", short, node.RoleFull))
 }
 
-func witnessCommand(a *app) *cobra.Command {
+func witnessCommand(a *cli.App) *cobra.Command {
 	return hostCommand(a, "witness", "run a witness host, which votes but stores no messages", node.RoleWitness)
 }
 
 // hostCommand runs the host that a file describes. The command names the role so that nobody starts a host as what it is
 // not by taking the wrong file.
-func hostCommand(a *app, use, short string, role node.Role) *cobra.Command {
+func hostCommand(a *cli.App, use, short string, role node.Role) *cobra.Command {
 	var path string
 	c := &cobra.Command{
 		Use:   use + " --config FILE",
 		Short: short,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" {
-				return usagef("give --config: the YAML file of this host")
+				return cli.Usagef("give --config: the YAML file of this host")
 			}
 			cfg, err := node.LoadConfig(path)
 			if err != nil {
 				return configError(err)
 			}
 			if have := cfg.Self().Role; have != role {
-				return usagef("%s: host %d is a %s host: start it with %s", path, cfg.Host, have,
+				return cli.Usagef("%s: host %d is a %s host: start it with %s", path, cfg.Host, have,
 					advice.Command("tierq %s --config %s", commandOf(have), path))
 			}
-			return a.runHost(cmd.Context(), cfg)
+			return runHost(cmd.Context(), a, cfg)
 		},
 	}
 	c.Flags().StringVar(&path, "config", "", "configuration file (YAML) of this host")
@@ -49,11 +50,11 @@ func hostCommand(a *app, use, short string, role node.Role) *cobra.Command {
 }
 
 // runHost runs the host of a valid configuration until ctx ends.
-func (a *app) runHost(ctx context.Context, cfg node.Config) error {
-	cfg.Version = a.version
+func runHost(ctx context.Context, a *cli.App, cfg node.Config) error {
+	cfg.Version = a.Version
 	log, err := node.NewLogger(cfg.Log)
 	if err != nil {
-		return usagef("log: %q is not a level: use debug, info, warn or error", cfg.Log)
+		return cli.Usagef("log: %q is not a level: use debug, info, warn or error", cfg.Log)
 	}
 	defer func() { _ = log.Sync() }()
 	patience, release := untilSecondSignal()
@@ -72,9 +73,9 @@ func commandOf(r node.Role) string {
 func configError(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
-		return usagef("%v: name the host's YAML file with --config", err)
+		return cli.Usagef("%v: name the host's YAML file with --config", err)
 	}
-	return usagef("%v", err)
+	return cli.Usagef("%v", err)
 }
 
 // hostError keeps a host's own refusals (a directory in use, another host's data) one line with the code's remedy.
@@ -86,7 +87,7 @@ func hostError(err error) error {
 }
 
 // serverCommands returns the top-level commands dev, init, serve, witness and config.
-func serverCommands(a *app) []*cobra.Command {
+func serverCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		devCommand(a),
 		initCommand(a),

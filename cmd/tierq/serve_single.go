@@ -3,18 +3,19 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node"
 )
 
 // withSingle lets `serve` run a single server that has no file.
-func withSingle(a *app, c *cobra.Command) *cobra.Command {
+func withSingle(a *cli.App, c *cobra.Command) *cobra.Command {
 	var single bool
 	var o node.SingleOptions
 	fs := c.Flags()
 	fs.BoolVar(&single, "single", false,
 		"run a single server without a configuration file; each message is fsynced, but not replicated")
 	fs.StringVar(&o.Data, "data", "", "with --single: the directory for all data")
-	fs.StringVar(&o.API, "api", defaultAddr, "with --single: the API address for clients")
+	fs.StringVar(&o.API, "api", cli.DefaultAddr, "with --single: the API address for clients")
 	fs.StringVar(&o.Admin, "admin", "127.0.0.1:7191",
 		"with --single: the address for metrics and health checks, or off")
 	fs.BoolVar(&o.Insecure, "insecure", false,
@@ -30,15 +31,15 @@ func withSingle(a *app, c *cobra.Command) *cobra.Command {
 		}
 		switch {
 		case fs.Changed("config"):
-			return usagef("--single takes no --config: write `single: true` into the file, and leave --single out")
+			return cli.Usagef("--single takes no --config: write `single: true` into the file, and leave --single out")
 		case o.Data == "":
-			return usagef("give --data: the directory in which the server stores its messages")
+			return cli.Usagef("give --data: the directory in which the server stores its messages")
 		}
 		cfg, err := o.Config()
 		if err != nil {
-			return usagef("%v", node.WithFlags(err))
+			return cli.Usagef("%v", node.WithFlags(err))
 		}
-		return a.runHost(cmd.Context(), cfg)
+		return runHost(cmd.Context(), a, cfg)
 	}
 	return c
 }
@@ -47,11 +48,13 @@ func withSingle(a *app, c *cobra.Command) *cobra.Command {
 func checkFileOnly(cmd *cobra.Command) error {
 	for _, name := range []string{"data", "api", "admin", "insecure"} {
 		if cmd.Flags().Changed(name) {
-			return usagef("--%s is for a server without a file: add --single, or set it in the file of --config", name)
+			return cli.Usagef("--%s is for a server without a file: add --single, or set it in the file of --config",
+				name)
 		}
 	}
 	if !cmd.Flags().Changed("config") {
-		return usagef("give --config: the YAML file of this host; or --single --data DIR for one server without a file")
+		return cli.Usagef(
+			"give --config: the YAML file of this host; or --single --data DIR for one server without a file")
 	}
 	return nil
 }

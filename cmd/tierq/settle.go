@@ -9,12 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func settleCommand(a *app) *cobra.Command {
-	return parent("settle", "ack, nack, release, reject or extend received messages, by receipt",
+func settleCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("settle", "ack, nack, release, reject or extend received messages, by receipt",
 		settleAck(a), settleNack(a), settleRelease(a), settleReject(a), settleExtend(a))
 }
 
@@ -25,7 +27,7 @@ const maxReceipts = 1000
 type settling func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error)
 
 // settleOne makes a command that takes QUEUE RECEIPT...; check looks at the flags before a fleet is asked.
-func settleOne(a *app, use, short string, check func() error, do settling) *cobra.Command {
+func settleOne(a *cli.App, use, short string, check func() error, do settling) *cobra.Command {
 	var group string
 	c := &cobra.Command{
 		Use:   use + " QUEUE RECEIPT...",
@@ -34,30 +36,30 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 			"A RECEIPT (SQS: receipt handle) identifies one lease. `tierq receive --json` prints it.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if n := len(args) - 1; n > maxReceipts {
-				return usagef("%d receipts are too many: give at most %d", n, maxReceipts)
+				return cli.Usagef("%d receipts are too many: give at most %d", n, maxReceipts)
 			}
-			if err := checkNames(args[0], group); err != nil {
+			if err := cli.CheckQueueAndGroup(args[0], group); err != nil {
 				return err
 			}
 			if err := check(); err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				results, err := do(ctx, c, args[0], group, args[1:])
-				t := newTable("ADDRESS", "RESULT", "ALREADY", "RECEIPT")
+				t := cli.NewTable("ADDRESS", "RESULT", "ALREADY", "RECEIPT")
 				var warning string
 				for _, r := range results {
 					result := code.OK.String()
 					if r.Err != nil {
 						result = r.Err.Code.String()
 					}
-					t.add(r.Address, result, r.Already, r.Receipt)
+					t.AddRow(r.Address, result, r.Already, r.Receipt)
 					warning = cmp.Or(warning, r.Warning)
 				}
 				if warning != "" {
-					a.complain("warning: " + warning)
+					a.Note("warning: " + warning)
 				}
-				return errors.Join(a.print(t), err)
+				return errors.Join(a.Print(t), err)
 			})
 		},
 	}
@@ -67,7 +69,7 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 
 func noCheck() error { return nil }
 
-func settleAck(a *app) *cobra.Command {
+func settleAck(a *cli.App) *cobra.Command {
 	var o client.AckOptions
 	c := settleOne(a, "ack", "acknowledge messages as processed (SQS: delete them)", noCheck,
 		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
@@ -78,12 +80,12 @@ func settleAck(a *app) *cobra.Command {
 	return c
 }
 
-func settleNack(a *app) *cobra.Command {
+func settleNack(a *cli.App) *cobra.Command {
 	var delay time.Duration
 	var reason string
 	c := settleOne(a, "nack", "report a failed attempt, so that the messages are retried", func() error {
 		if delay < -1 || delay > 365*24*time.Hour {
-			return usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
+			return cli.Usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
 		}
 		return nil
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
@@ -95,18 +97,18 @@ func settleNack(a *app) *cobra.Command {
 	return c
 }
 
-func settleRelease(a *app) *cobra.Command {
+func settleRelease(a *cli.App) *cobra.Command {
 	var delay time.Duration
 	var hold string
 	c := settleOne(a, "release", "return messages for redelivery, without counting a failed attempt", func() error {
 		switch scope := client.Scope(hold); {
 		case delay < 0 || delay > 365*24*time.Hour:
-			return usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
+			return cli.Usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
 		case scope == client.ScopeMessage:
 		case scope != client.ScopeKey && scope != client.ScopeGroup:
-			return usagef("--hold %q: must be key or group", hold)
+			return cli.Usagef("--hold %q: must be key or group", hold)
 		case delay == 0 || delay > client.MaxHold:
-			return usagef("--hold lasts as long as --delay: give a delay above 0, at most 12h")
+			return cli.Usagef("--hold lasts as long as --delay: give a delay above 0, at most 12h")
 		}
 		return nil
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
@@ -119,7 +121,7 @@ func settleRelease(a *app) *cobra.Command {
 	return c
 }
 
-func settleReject(a *app) *cobra.Command {
+func settleReject(a *cli.App) *cobra.Command {
 	var reason string
 	c := settleOne(a, "reject", "move messages to the dead letters now, without further attempts", noCheck,
 		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
@@ -129,11 +131,11 @@ func settleReject(a *app) *cobra.Command {
 	return c
 }
 
-func settleExtend(a *app) *cobra.Command {
+func settleExtend(a *cli.App) *cobra.Command {
 	var lease time.Duration
 	c := settleOne(a, "extend", "extend the leases of messages (SQS: change the visibility timeout)", func() error {
 		if lease <= 0 || lease > 12*time.Hour {
-			return usagef("give --lease: above 0, at most 12h")
+			return cli.Usagef("give --lease: above 0, at most 12h")
 		}
 		return nil
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {

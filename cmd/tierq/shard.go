@@ -9,21 +9,23 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func shardCommand(a *app) *cobra.Command {
-	return parent("shard",
+func shardCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("shard",
 		"check, rebuild and recover the replicas of a partition (one shard, or Raft group)",
 		shardCheck(a), shardDiff(a), shardDigest(a), shardVerify(a), shardRebuild(a), shardRelease(a), shardRecover(a),
 		shardWatch(a))
 }
 
-func shardDigest(a *app) *cobra.Command {
-	var in partitionFlag
+func shardDigest(a *cli.App) *cobra.Command {
+	var in cli.PartitionFlag
 	var wait bool
 	c := &cobra.Command{
 		Use:   "digest QUEUE[/PARTITION]",
@@ -34,19 +36,19 @@ func shardDigest(a *app) *cobra.Command {
 			"The replicas of a busy queue answer at different indexes, so their digests cannot be compared. Use\n" +
 			"`tierq shard check` for such a queue.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			targets, err := a.targets(cmd.Context(), args[0], in)
+			targets, err := targets(cmd.Context(), a, args[0], in)
 			if err != nil {
 				return err
 			}
-			return a.withClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
+			return a.WithClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
 				for _, t := range targets {
-					err = errors.Join(err, a.digest(ctx, c, t, wait))
+					err = errors.Join(err, compareDigests(ctx, a, c, t, wait))
 				}
 				return err
 			})
 		},
 	}
-	in.add(c, "all partitions in turn")
+	in.Register(c, "all partitions in turn")
 	c.Flags().BoolVar(&wait, "wait", false,
 		"retry until all replicas answer at the same index, or until --timeout ends")
 	return c
@@ -54,7 +56,7 @@ func shardDigest(a *app) *cobra.Command {
 
 const digestPause = 200 * time.Millisecond
 
-func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool) error {
+func compareDigests(ctx context.Context, a *cli.App, c *client.Client, t target, wait bool) error {
 	st, err := c.CheckStatus(ctx, t.queue, t.partition)
 	if err != nil && !code.Is(err, code.Malformed) { // Hosts of an older version have only digests.
 		return err
@@ -77,30 +79,30 @@ func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool)
 			case <-ctx.Done():
 			}
 		}
-		if err := a.print(digestTable(res, st)); err != nil {
+		if err := a.Print(digestTable(res, st)); err != nil {
 			return err
 		}
 		switch {
 		case len(alarms) > 0:
-			return checkFailedf("%s: %s", t, strings.Join(alarms, "; "))
+			return cli.CheckFailedf("%s: %s", t, strings.Join(alarms, "; "))
 		case !equal:
-			return checkFailed("the replicas differ: " + detail + ": " + t.command("check") +
+			return cli.CheckFailed("the replicas differ: " + detail + ": " + t.command("check") +
 				" may say which of them is wrong; RB-2 of the runbook says what to do")
 		case !comparable && wait:
-			return checkFailed("not comparable: " + detail + ": bring a missing replica back, or run " +
+			return cli.CheckFailed("not comparable: " + detail + ": bring a missing replica back, or run " +
 				t.command("check"))
 		case !comparable:
-			fmt.Fprintf(a.err, "not comparable: %s: %s compares at one index\n", detail, t.command("check"))
+			fmt.Fprintf(a.Err, "not comparable: %s: %s compares at one index\n", detail, t.command("check"))
 		}
 		return nil
 	}
 }
 
 // digestTable has the columns of the last checkpoint only if st is not nil.
-func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusResponse) *table {
-	t := newTable("SHARD", "REPLICA", "HOST", "APPLIED_INDEX", "DIGEST", "ERROR")
+func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusResponse) *cli.Table {
+	t := cli.NewTable("SHARD", "REPLICA", "HOST", "APPLIED_INDEX", "DIGEST", "ERROR")
 	if st != nil {
-		t.columns = append(t.columns, "STANDING", "CHECKPOINT", "CHECKED", "OUTCOME")
+		t.Columns = append(t.Columns, "STANDING", "CHECKPOINT", "CHECKED", "OUTCOME")
 	}
 	for _, r := range res.Replicas {
 		last := st.GetLast()
@@ -108,7 +110,7 @@ func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusRespon
 		if checked == nil { // The replica is newer than the round.
 			last = nil
 		}
-		t.add(res.Shard, r.ReplicaId, r.Host, r.AppliedIndex, r.Digest, r.Error,
+		t.AddRow(res.Shard, r.ReplicaId, r.Host, r.AppliedIndex, r.Digest, r.Error,
 			ofReplica(st.GetReplicas(), r.ReplicaId).GetStanding(),
 			last.GetIndex(), timeCell(last.GetBeganUnixMs()), checked.GetOutcome())
 	}
@@ -116,6 +118,6 @@ func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusRespon
 }
 
 // shardCommands returns the top-level commands shard and wal.
-func shardCommands(a *app) []*cobra.Command {
+func shardCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{shardCommand(a), walCommand(a)}
 }

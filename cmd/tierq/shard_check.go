@@ -8,13 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func shardCheck(a *app) *cobra.Command {
-	var in partitionFlag
+func shardCheck(a *cli.App) *cobra.Command {
+	var in cli.PartitionFlag
 	c := &cobra.Command{
 		Use:   "check QUEUE[/PARTITION]",
 		Short: "run an anti-entropy check now, which compares the full replicas even under load",
@@ -24,25 +25,26 @@ func shardCheck(a *app) *cobra.Command {
 			"The exit code is 0 if all replicas are equal, and 4 otherwise. The verdict not_compared does not\n" +
 			"mean damage: it means that a replica could not take part.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			targets, err := a.targets(cmd.Context(), args[0], in)
+			targets, err := targets(cmd.Context(), a, args[0], in)
 			if err != nil {
 				return err
 			}
-			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return a.checkAll(ctx, c, targets)
+			return a.WithRetryingClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return checkAll(ctx, a, c, targets)
 			})
 		},
 	}
-	in.add(c, "all partitions in turn")
+	in.Register(c, "all partitions in turn")
 	return c
 }
 
 // checkAll prints the rounds that have ended, even if a later round fails.
-func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) (failed error) {
-	rows := newTable("PARTITION", "SHARD", "INDEX", "VERDICT", "REPLICA", "HOST", "OUTCOME", "KEYS", "ROOT", "REASON")
+func checkAll(ctx context.Context, a *cli.App, c *client.Client, targets []target) (failed error) {
+	rows := cli.NewTable("PARTITION", "SHARD", "INDEX", "VERDICT", "REPLICA", "HOST", "OUTCOME", "KEYS", "ROOT",
+		"REASON")
 	var findings []string
 	for _, t := range targets {
-		round, err := c.CheckShard(ctx, t.queue, t.partition, a.checkProgress(t))
+		round, err := c.CheckShard(ctx, t.queue, t.partition, checkProgress(a, t))
 		if code.Is(err, code.NoLeader) { // The other partitions may have leaders.
 			findings = append(findings, fmt.Sprintf("%s: not compared, because the partition has no leader: "+
 				"run `tierq doctor`", t))
@@ -57,30 +59,30 @@ func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) 
 			break
 		}
 		for _, r := range round.Replicas {
-			rows.add(t.partition, round.Shard, round.Index, round.Verdict, r.ReplicaId, r.Host, r.Outcome, r.Keys,
-				a.shortRoot(r.Root), r.Reason)
+			rows.AddRow(t.partition, round.Shard, round.Index, round.Verdict, r.ReplicaId, r.Host, r.Outcome, r.Keys,
+				shortRoot(a, r.Root), r.Reason)
 		}
 		if round.Verdict != verdictEqual {
 			findings = append(findings, fmt.Sprintf("%s: %s", t, t.forDoctor().RoundAdvice(round)))
 		}
 	}
-	if len(rows.rows) > 0 || failed == nil {
-		if err := a.print(rows); err != nil {
+	if len(rows.Rows) > 0 || failed == nil {
+		if err := a.Print(rows); err != nil {
 			return err
 		}
 	}
 	if last := len(findings) - 1; failed == nil && last >= 0 {
-		findings, failed = findings[:last], checkFailed(findings[last])
+		findings, failed = findings[:last], cli.CheckFailed(findings[last])
 	}
 	for _, f := range findings {
-		a.complain(f)
+		a.Note(f)
 	}
 	return failed
 }
 
 // shortRoot keeps a table narrow. JSON has the whole root.
-func (a *app) shortRoot(root string) string {
-	if a.json {
+func shortRoot(a *cli.App, root string) string {
+	if a.JSON {
 		return root
 	}
 	return root[:min(len(root), 16)]
@@ -90,19 +92,19 @@ func (a *app) shortRoot(root string) string {
 const checkProgressEvery = 2 * time.Second
 
 // checkProgress returns a function that prints how far a partition's round is.
-func (a *app) checkProgress(t target) func(*tierqv1.CheckRound) {
+func checkProgress(a *cli.App, t target) func(*tierqv1.CheckRound) {
 	var last *tierqv1.CheckRound
 	var printed time.Time
 	return func(round *tierqv1.CheckRound) {
 		switch {
 		case last == nil:
 		case last.Id != round.Id:
-			fmt.Fprintf(a.err, "%s: the round was lost with its host, and another round has begun\n", t)
+			fmt.Fprintf(a.Err, "%s: the round was lost with its host, and another round has begun\n", t)
 		case last.Phase == round.Phase && time.Since(printed) < checkProgressEvery:
 			return
 		}
 		last, printed = round, time.Now()
-		fmt.Fprintf(a.err, "%s: %s\n", t, phaseText(round))
+		fmt.Fprintf(a.Err, "%s: %s\n", t, phaseText(round))
 	}
 }
 

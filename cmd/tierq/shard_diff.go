@@ -7,14 +7,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
 const maxDiffKeys = 1000
 
-func shardDiff(a *app) *cobra.Command {
-	var in partitionFlag
+func shardDiff(a *cli.App) *cobra.Command {
+	var in cli.PartitionFlag
 	var limit uint32
 	c := &cobra.Command{
 		Use:   "diff QUEUE[/PARTITION]",
@@ -25,22 +26,22 @@ func shardDiff(a *app) *cobra.Command {
 			"VALUE is decoded and shortened, and may show a message's body. HASH covers the whole value.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 || limit > maxDiffKeys {
-				return usagef("--limit %d: use 1 to %d", limit, maxDiffKeys)
+				return cli.Usagef("--limit %d: use 1 to %d", limit, maxDiffKeys)
 			}
-			targets, err := a.targets(cmd.Context(), args[0], in)
+			targets, err := targets(cmd.Context(), a, args[0], in)
 			if err != nil {
 				return err
 			}
-			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				diffs, err := a.readDiffs(ctx, c, targets, limit)
+			return a.WithRetryingClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				diffs, err := readDiffs(ctx, a, c, targets, limit)
 				if err != nil {
 					return err
 				}
-				return a.printDiffs(diffs)
+				return printDiffs(a, diffs)
 			})
 		},
 	}
-	in.add(c, allPartitions)
+	in.Register(c, cli.AllPartitions)
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of keys per partition, up to 1000")
 	return c
 }
@@ -53,7 +54,7 @@ type partitionDiff struct {
 }
 
 // readDiffs leaves out the partitions without evidence, and says so.
-func (a *app) readDiffs(ctx context.Context, c *client.Client, targets []target,
+func readDiffs(ctx context.Context, a *cli.App, c *client.Client, targets []target,
 	limit uint32) ([]partitionDiff, error) {
 	var diffs []partitionDiff
 	for _, t := range targets {
@@ -67,15 +68,15 @@ func (a *app) readDiffs(ctx context.Context, c *client.Client, targets []target,
 		}
 		for _, r := range st.Replicas {
 			if r.Error != "" {
-				fmt.Fprintf(a.err, "%s: evidence may be missing: %s\n", t, r.Error)
+				fmt.Fprintf(a.Err, "%s: evidence may be missing: %s\n", t, r.Error)
 			}
 		}
 		if res.Round == nil {
-			fmt.Fprintf(a.err, "%s: no difference is on record; %s compares now\n", t, t.command("check"))
+			fmt.Fprintf(a.Err, "%s: no difference is on record; %s compares now\n", t, t.command("check"))
 			continue
 		}
-		if res.Omitted > 0 && len(res.Differences) == int(limit) && limit < maxPage {
-			fmt.Fprintf(a.err, "%s: the list is truncated after key %d: --limit %d shows more\n", t, limit, maxPage)
+		if res.Omitted > 0 && len(res.Differences) == int(limit) && limit < cli.MaxPage {
+			fmt.Fprintf(a.Err, "%s: the list is truncated after key %d: --limit %d shows more\n", t, limit, cli.MaxPage)
 		}
 		diffs = append(diffs, partitionDiff{res, t, st.GetLast().GetVerdict()})
 	}
@@ -83,43 +84,43 @@ func (a *app) readDiffs(ctx context.Context, c *client.Client, targets []target,
 }
 
 // printDiffs prints a table of the rounds and a table of the keys. In JSON each round holds its keys.
-func (a *app) printDiffs(diffs []partitionDiff) error {
-	rounds := newTable("PARTITION", "SHARD", "INDEX", "CHECKED", "VERDICT", "LAST_VERDICT", "KEYS", "OMITTED",
+func printDiffs(a *cli.App, diffs []partitionDiff) error {
+	rounds := cli.NewTable("PARTITION", "SHARD", "INDEX", "CHECKED", "VERDICT", "LAST_VERDICT", "KEYS", "OMITTED",
 		"INCOMPLETE", "DIFFERENCES")
-	keys := newTable("PARTITION", "KEY", "HOST", "OUTCOME", "BYTES", "HASH", "VALUE")
+	keys := cli.NewTable("PARTITION", "KEY", "HOST", "OUTCOME", "BYTES", "HASH", "VALUE")
 	for _, d := range diffs {
 		sides := d.sides()
-		nested, err := sides.array()
+		nested, err := sides.JSONArray()
 		if err != nil {
 			return err
 		}
-		rounds.add(d.of.partition, d.Round.Shard, d.Round.Index, timeCell(d.Round.BeganUnixMs), d.Round.Verdict,
+		rounds.AddRow(d.of.partition, d.Round.Shard, d.Round.Index, timeCell(d.Round.BeganUnixMs), d.Round.Verdict,
 			d.lastVerdict, len(d.Differences)+int(d.Omitted), d.Omitted, d.Incomplete, nested)
-		for _, row := range sides.rows {
-			keys.add(append([]any{d.of.partition}, row...)...)
+		for _, row := range sides.Rows {
+			keys.AddRow(append([]any{d.of.partition}, row...)...)
 		}
 	}
-	if a.json {
-		return rounds.writeJSON(a.out)
+	if a.JSON {
+		return rounds.WriteJSON(a.Out)
 	}
-	rounds.columns = rounds.columns[:len(rounds.columns)-1]
-	if err := rounds.writeText(a.out); err != nil || len(keys.rows) == 0 {
+	rounds.Columns = rounds.Columns[:len(rounds.Columns)-1]
+	if err := rounds.WriteText(a.Out); err != nil || len(keys.Rows) == 0 {
 		return err
 	}
-	fmt.Fprintln(a.out)
-	return keys.writeText(a.out)
+	fmt.Fprintln(a.Out)
+	return keys.WriteText(a.Out)
 }
 
 // sides has a row for each side of each key. Only JSON shows the columns behind VALUE.
-func (d partitionDiff) sides() *table {
-	t := newTable("KEY", "HOST", "OUTCOME", "BYTES", "HASH", "VALUE", "MISSING", "REPLICA", "KEY_HEX")
+func (d partitionDiff) sides() *cli.Table {
+	t := cli.NewTable("KEY", "HOST", "OUTCOME", "BYTES", "HASH", "VALUE", "MISSING", "REPLICA", "KEY_HEX")
 	for _, k := range d.Differences {
 		for _, s := range k.Sides {
 			value := s.Text
 			if s.Missing {
 				value = "(missing)"
 			}
-			t.add(k.Name, s.Host, ofReplica(d.Round.Replicas, s.ReplicaId).GetOutcome(), s.SizeBytes, s.Hash, value,
+			t.AddRow(k.Name, s.Host, ofReplica(d.Round.Replicas, s.ReplicaId).GetOutcome(), s.SizeBytes, s.Hash, value,
 				s.Missing, s.ReplicaId, hex.EncodeToString(k.Key))
 		}
 	}

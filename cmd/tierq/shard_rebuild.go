@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -18,7 +19,7 @@ import (
 // catalogShard is what the catalog's shard is called where a queue is named.
 const catalogShard = 1
 
-func shardRebuild(a *app) *cobra.Command {
+func shardRebuild(a *cli.App) *cobra.Command {
 	var host uint64
 	var noWait, ofCatalog bool
 	c := &cobra.Command{
@@ -33,11 +34,11 @@ func shardRebuild(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case host == 0:
-				return usagef("give --host: the host whose replica is damaged, as `tierq doctor` shows")
+				return cli.Usagef("give --host: the host whose replica is damaged, as `tierq doctor` shows")
 			case ofCatalog == (len(args) == 1):
-				return usagef("give either a queue or --catalog")
+				return cli.Usagef("give either a queue or --catalog")
 			}
-			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
+			return a.WithClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				shard := uint64(catalogShard)
 				if !ofCatalog {
 					var err error
@@ -48,7 +49,7 @@ func shardRebuild(a *app) *cobra.Command {
 				if err := c.RebuildReplica(ctx, shard, host); err != nil {
 					return err
 				}
-				return a.awaitRebuild(ctx, c, shard, host, noWait)
+				return awaitRebuild(ctx, a, c, shard, host, noWait)
 			})
 		},
 	}
@@ -63,7 +64,7 @@ func shardRebuild(a *app) *cobra.Command {
 // findShard returns the shard that QUEUE or QUEUE/PARTITION names; of a queue with several partitions one must be named.
 func findShard(ctx context.Context, c *client.Client, text string) (uint64, error) {
 	name, number, named := strings.Cut(text, "/")
-	if err := checkName("queue", name); err != nil {
+	if err := cli.CheckName("queue", name); err != nil {
 		return 0, err
 	}
 	q, err := c.LocateQueue(ctx, name)
@@ -71,12 +72,12 @@ func findShard(ctx context.Context, c *client.Client, text string) (uint64, erro
 		return 0, err
 	}
 	if !named && len(q.Partitions) > 1 {
-		return 0, usagef("queue %s has %d partitions: name one, such as %s/0", name, len(q.Partitions), name)
+		return 0, cli.Usagef("queue %s has %d partitions: name one, such as %s/0", name, len(q.Partitions), name)
 	}
 	partition := uint64(0)
 	if named {
 		if partition, err = strconv.ParseUint(number, 10, 32); err != nil {
-			return 0, usagef("partition %q: must be a number from 0", number)
+			return 0, cli.Usagef("partition %q: must be a number from 0", number)
 		}
 	}
 	for _, p := range q.Partitions {
@@ -84,11 +85,11 @@ func findShard(ctx context.Context, c *client.Client, text string) (uint64, erro
 			return p.Shard, nil
 		}
 	}
-	return 0, usagef("queue %s has no partition %d", name, partition)
+	return 0, cli.Usagef("queue %s has no partition %d", name, partition)
 }
 
 // awaitRebuild says what a rebuild waits for whenever that changes, until it has ended.
-func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host uint64, noWait bool) error {
+func awaitRebuild(ctx context.Context, a *cli.App, c *client.Client, shard, host uint64, noWait bool) error {
 	said := "the rebuild has begun"
 	for {
 		l, err := c.ListHosts(ctx)
@@ -98,24 +99,24 @@ func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host ui
 		if err == nil {
 			text := rebuildProgress(l.Moves, shard, host)
 			if text == "" || noWait {
-				t := newTable("SHARD", "HOST", "RESULT")
+				t := cli.NewTable("SHARD", "HOST", "RESULT")
 				result := "rebuilt"
 				if text != "" {
 					result = text
 				}
-				t.add(shard, host, result)
-				return a.printOne(t)
+				t.AddRow(shard, host, result)
+				return a.PrintOne(t)
 			}
 			if text != said {
 				said = text
-				fmt.Fprintln(a.err, text)
+				fmt.Fprintln(a.Err, text)
 			}
 		}
 		select {
 		case <-ctx.Done():
-			return checkFailedf("%s: it continues in the fleet; `tierq host list --moves` shows the "+
+			return cli.CheckFailedf("%s: it continues in the fleet; `tierq host list --moves` shows the "+
 				"progress", said)
-		case <-time.After(drainPause):
+		case <-time.After(cli.PollInterval):
 		}
 	}
 }

@@ -9,11 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/backup"
 )
 
-func shardRecover(a *app) *cobra.Command {
+func shardRecover(a *cli.App) *cobra.Command {
 	var others, queues []string
 	var tenant string
 	var accept uint64
@@ -31,20 +32,20 @@ func shardRecover(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := openPlan(args[0], others, tenant, queues)
 			if err != nil {
-				return backupError(err)
+				return cli.BackupError(err)
 			}
 			defer func() { _ = p.Close() }()
-			if err := a.printPlan(p); err != nil {
+			if err := printPlan(a, p); err != nil {
 				return err
 			}
-			if err := a.confirm(cmd.Context(), p, accept, cmd.Flags().Changed("accept")); err != nil {
-				return ifCancelled(err, "nothing was done")
+			if err := confirm(cmd.Context(), a, p, accept, cmd.Flags().Changed("accept")); err != nil {
+				return cli.OnCancel(err, "nothing was done")
 			}
-			m, err := p.SaveContext(cmd.Context(), args[1], a.reporter("recovered"))
+			m, err := p.SaveContext(cmd.Context(), args[1], a.BackupProgress("recovered"))
 			if m == nil {
-				return ifCancelled(err, "%s has no backup yet: repeat the command", args[1])
+				return cli.OnCancel(err, "%s has no backup yet: repeat the command", args[1])
 			}
-			fmt.Fprintf(a.err, "%d queues are in %s: restore them into a new fleet with %s, or each into this fleet "+
+			fmt.Fprintf(a.Err, "%d queues are in %s: restore them into a new fleet with %s, or each into this fleet "+
 				"with --queue and --replace\n", len(m.Queues), args[1],
 				advice.Command("tierq snapshot restore %s", args[1]))
 			return err
@@ -66,8 +67,8 @@ func openPlan(dir string, others []string, tenant string, queues []string) (*bac
 	return backup.OpenPlan(dir, others, tenant, queues)
 }
 
-func (a *app) printPlan(p *backup.Plan) error {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "APPLIED_INDEX", "LAST_INDEX", "LAST_KNOWN_INDEX",
+func printPlan(a *cli.App, p *backup.Plan) error {
+	t := cli.NewTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "APPLIED_INDEX", "LAST_INDEX", "LAST_KNOWN_INDEX",
 		"MAY_BE_LOST", "DATA_COPIES", "TENANT")
 	for i := range p.Shards {
 		s := &p.Shards[i]
@@ -78,39 +79,39 @@ func (a *app) printPlan(p *backup.Plan) error {
 		if s.NoCopy() {
 			lost, copies = "all", 0
 		}
-		t.add(s.Queue.Name, s.Partition, s.Shard, uint64(s.Replica), uint64(s.Applied), s.Last, last, lost, copies,
+		t.AddRow(s.Queue.Name, s.Partition, s.Shard, uint64(s.Replica), uint64(s.Applied), s.Last, last, lost, copies,
 			s.Queue.Tenant)
 	}
-	return a.print(t)
+	return a.Print(t)
 }
 
 // confirm takes the number that the plan names: by the flag, or from the terminal.
-func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given bool) error {
+func confirm(ctx context.Context, a *cli.App, p *backup.Plan, accept uint64, given bool) error {
 	n := p.Number()
-	fmt.Fprintf(a.err, "Everything up to LAST_INDEX is kept. Up to MAY_BE_LOST later log entries are lost, with "+
+	fmt.Fprintf(a.Err, "Everything up to LAST_INDEX is kept. Up to MAY_BE_LOST later log entries are lost, with "+
 		"their messages and acks,\nso acked messages may be redelivered. Existing receipts and producers become "+
 		"invalid.\nThe other copies must never be started again.\n")
 	if names := p.LeftOut(); len(names) > 0 {
-		fmt.Fprintf(a.err,
+		fmt.Fprintf(a.Err,
 			"This host has no partition of %s, so the backup leaves that out.\n", strings.Join(names, ", "))
 	}
 	for i := range p.Shards {
 		if s := &p.Shards[i]; s.Warning() != "" {
-			fmt.Fprintf(a.err, "%s/%d: %s\n", backup.FullName(s.Queue.Tenant, s.Queue.Name), s.Partition, s.Warning())
+			fmt.Fprintf(a.Err, "%s/%d: %s\n", backup.FullName(s.Queue.Tenant, s.Queue.Name), s.Partition, s.Warning())
 		}
 	}
-	if !given && isTerminal(a.out) {
-		fmt.Fprintf(a.err, "Type %d to continue: ", n)
-		line, _ := bufio.NewReader(newStoppable(ctx, a.in)).ReadString('\n')
+	if !given && cli.IsTerminal(a.Out) {
+		fmt.Fprintf(a.Err, "Type %d to continue: ", n)
+		line, _ := bufio.NewReader(cli.ContextReader(ctx, a.In)).ReadString('\n')
 		if v, err := strconv.ParseUint(strings.TrimSpace(line), 10, 64); err == nil {
 			accept, given = v, true
 		}
 	}
 	switch {
 	case !given:
-		return checkFailedf("nothing was done: to continue, give --accept %d", n)
+		return cli.CheckFailedf("nothing was done: to continue, give --accept %d", n)
 	case accept != n:
-		return checkFailedf("nothing was done: the number is %d, not %d: the host's state may have "+
+		return cli.CheckFailedf("nothing was done: the number is %d, not %d: the host's state may have "+
 			"changed, so review the table again", n, accept)
 	}
 	return nil

@@ -7,11 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func shardRelease(a *app) *cobra.Command {
+func shardRelease(a *cli.App) *cobra.Command {
 	var host uint64
 	var yes bool
 	c := &cobra.Command{
@@ -24,17 +25,17 @@ func shardRelease(a *app) *cobra.Command {
 			"4.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if host == 0 {
-				return usagef("give --host: the host of the quarantined replica, as `tierq doctor` shows")
+				return cli.Usagef("give --host: the host of the quarantined replica, as `tierq doctor` shows")
 			}
-			targets, err := a.targets(cmd.Context(), args[0], partitionFlag{})
+			targets, err := targets(cmd.Context(), a, args[0], cli.PartitionFlag{})
 			if err != nil {
 				return err
 			}
 			if len(targets) != 1 {
-				return usagef("queue %s has %d partitions: name one, such as %[1]s/0", args[0], len(targets))
+				return cli.Usagef("queue %s has %d partitions: name one, such as %[1]s/0", args[0], len(targets))
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return a.releaseReplica(ctx, c, targets[0], host, yes)
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return releaseReplica(ctx, a, c, targets[0], host, yes)
 			})
 		},
 	}
@@ -43,14 +44,14 @@ func shardRelease(a *app) *cobra.Command {
 	return c
 }
 
-func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, host uint64, yes bool) error {
+func releaseReplica(ctx context.Context, a *cli.App, c *client.Client, t target, host uint64, yes bool) error {
 	st, err := c.CheckStatus(ctx, t.queue, t.partition)
 	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(st.Replicas, func(r *tierqv1.ReplicaStanding) bool { return r.Host == host })
 	if i < 0 {
-		return usagef("--host %d has no full replica of %s; %s lists the replicas", host, t, t.command("digest"))
+		return cli.Usagef("--host %d has no full replica of %s; %s lists the replicas", host, t, t.command("digest"))
 	}
 	r := st.Replicas[i]
 	result, refusal := "unchanged", ""
@@ -72,12 +73,12 @@ func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, ho
 		}
 		result = "released"
 	}
-	row := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "RESULT", "REASON")
-	row.add(t.partition, st.Shard, r.ReplicaId, host, result, r.Reason)
-	if err := a.printOne(row); err != nil || refusal == "" {
+	row := cli.NewTable("PARTITION", "SHARD", "REPLICA", "HOST", "RESULT", "REASON")
+	row.AddRow(t.partition, st.Shard, r.ReplicaId, host, result, r.Reason)
+	if err := a.PrintOne(row); err != nil || refusal == "" {
 		return err
 	}
-	return checkFailed("nothing was changed: " + refusal)
+	return cli.CheckFailed("nothing was changed: " + refusal)
 }
 
 func (t target) releaseWarning(st *tierqv1.CheckStatusResponse, host uint64) string {

@@ -1,6 +1,10 @@
 package main
 
-import "time"
+import (
+	"time"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+)
 
 // The words of check.proto.
 const (
@@ -25,5 +29,5 @@ func timeCell(unixMs uint64) string {
 	if unixMs == 0 {
 		return ""
 	}
-	return cell(time.UnixMilli(int64(unixMs)))
+	return cli.Cell(time.UnixMilli(int64(unixMs)))
 }

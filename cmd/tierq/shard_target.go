@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -27,31 +28,31 @@ func (t target) command(verb string, flags ...any) string {
 
 // targets returns the partitions that QUEUE, QUEUE/PARTITION, or QUEUE with --partition names. The host that gets a
 // call for a named partition checks that the partition exists.
-func (a *app) targets(ctx context.Context, text string, in partitionFlag) ([]target, error) {
+func targets(ctx context.Context, a *cli.App, text string, in cli.PartitionFlag) ([]target, error) {
 	name, number, named := strings.Cut(text, "/")
-	if err := checkName("queue", name); err != nil {
+	if err := cli.CheckName("queue", name); err != nil {
 		return nil, err
 	}
 	if named {
 		n, err := strconv.ParseUint(number, 10, 32)
 		if err != nil {
-			return nil, usagef("partition %q: use a number from 0", number)
+			return nil, cli.Usagef("partition %q: use a number from 0", number)
 		}
-		if in.given != nil {
-			return nil, usagef("%s names a partition: leave out --partition", text)
+		if in.Number != nil {
+			return nil, cli.Usagef("%s names a partition: leave out --partition", text)
 		}
-		in.given = new(uint32(n))
+		in.Number = new(uint32(n))
 	}
 	var all []target
-	err := a.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+	err := a.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		q, err := c.LocateQueue(ctx, name)
 		for _, p := range q.GetPartitions() {
-			all = append(all, target{a.tenant, name, p.Number})
+			all = append(all, target{a.Tenant, name, p.Number})
 		}
 		return err
 	})
-	if in.given != nil {
-		all = []target{{a.tenant, name, *in.given}}
+	if in.Number != nil {
+		all = []target{{a.Tenant, name, *in.Number}}
 	}
 	return all, err
 }

@@ -9,13 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func shardVerify(a *app) *cobra.Command {
+func shardVerify(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify QUEUE",
 		Short: "verify the checksum of every record on every full replica",
@@ -23,27 +24,27 @@ func shardVerify(a *app) *cobra.Command {
 			"in use. If `tierq shard digest` reports that two replicas differ, this command shows which one has a\n" +
 			"damaged record. It transfers the whole queue over the network. The exit code is 4 if a replica is\n" +
 			"damaged or could not be read.",
-		Args: queueArgs,
+		Args: cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.WithRetryingClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				q, err := c.DescribeQueue(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				found, err := backup.Examine(ctx, c, args[0], a.reporter("read"))
+				found, err := backup.Examine(ctx, c, args[0], a.BackupProgress("read"))
 				if err != nil {
 					return err
 				}
-				if isCancelled(ctx) { // A read that was cut off says nothing about its replica.
-					return cutShort("not every replica was read, so there is no verdict")
+				if cli.IsCancelled(ctx) { // A read that was cut off says nothing about its replica.
+					return cli.Cancelled("not every replica was read, so there is no verdict")
 				}
-				return a.printExamined(q, found)
+				return printExamined(a, q, found)
 			})
 		},
 	}
 }
 
-func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
+func printExamined(a *cli.App, q *tierqv1.Queue, found []backup.Examined) error {
 	hosts := map[string]uint64{}
 	full := 0
 	for _, p := range q.Partitions {
@@ -54,7 +55,7 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 			}
 		}
 	}
-	t := newTable("PARTITION", "HOST", "RESULT", "INDEX", "KEYS", "BYTES", "ERROR")
+	t := cli.NewTable("PARTITION", "HOST", "RESULT", "INDEX", "KEYS", "BYTES", "ERROR")
 	bad := max(0, full-len(found))
 	for _, e := range found {
 		result, text := doctor.OK, ""
@@ -63,7 +64,7 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 			bad++
 		}
 		// A host without an address is read at ADDRESS/hosts/ID.
-		t.add(e.Partition, hosts[path.Base(e.API)], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
+		t.AddRow(e.Partition, hosts[path.Base(e.API)], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
 	}
 	for _, p := range q.Partitions {
 		for _, r := range p.Replicas {
@@ -71,15 +72,15 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 				return e.Partition == int(p.Number) && hosts[path.Base(e.API)] == r.Host
 			}
 			if r.Role == "full" && !slices.ContainsFunc(found, read) {
-				t.add(p.Number, r.Host, doctor.Fail, 0, 0, 0, "the host does not answer reads: run `tierq doctor`")
+				t.AddRow(p.Number, r.Host, doctor.Fail, 0, 0, 0, "the host does not answer reads: run `tierq doctor`")
 			}
 		}
 	}
-	if err := a.print(t); err != nil {
+	if err := a.Print(t); err != nil {
 		return err
 	}
 	if bad > 0 {
-		return checkFailedf("%d of %d replicas are damaged, or were not read", bad, max(full, len(found)))
+		return cli.CheckFailedf("%d of %d replicas are damaged, or were not read", bad, max(full, len(found)))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -22,13 +23,13 @@ const (
 
 // catchUpWatch is one run of `tierq shard watch`.
 type catchUpWatch struct {
-	*app
+	app          *cli.App
 	request      tierqv1.ListCatchUpsRequest
 	only         *target
 	once, follow bool
 }
 
-func shardWatch(a *app) *cobra.Command {
+func shardWatch(a *cli.App) *cobra.Command {
 	w := &catchUpWatch{app: a}
 	c := &cobra.Command{
 		Use:   "watch [QUEUE[/PARTITION]]",
@@ -41,14 +42,14 @@ func shardWatch(a *app) *cobra.Command {
 			"command while a replica is listed.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if w.once && w.follow {
-				return usagef("give --once or --follow, not both")
+				return cli.Usagef("give --once or --follow, not both")
 			}
-			if w.request.OwnTenant = a.tenant != ""; len(args) == 1 {
+			if w.request.OwnTenant = a.Tenant != ""; len(args) == 1 {
 				if err := w.narrow(cmd.Context(), args[0]); err != nil {
 					return err
 				}
 			}
-			return a.withPatience(cmd.Context(), w.run)
+			return a.WithRetryingClient(cmd.Context(), w.run)
 		},
 	}
 	c.Flags().BoolVar(&w.once, "once", false, "print the current state, and exit")
@@ -58,13 +59,13 @@ func shardWatch(a *app) *cobra.Command {
 
 // narrow limits the watch to QUEUE or QUEUE/PARTITION.
 func (w *catchUpWatch) narrow(ctx context.Context, name string) error {
-	targets, err := w.targets(ctx, name, partitionFlag{})
+	targets, err := targets(ctx, w.app, name, cli.PartitionFlag{})
 	var named bool
 	if w.request.Queue, _, named = strings.Cut(name, "/"); err != nil || !named {
 		return err
 	}
 	w.only = &targets[0]
-	return w.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+	return w.app.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		_, err := c.CheckStatus(ctx, w.only.queue, w.only.partition) // refuses a partition that does not exist
 		return err
 	})
@@ -98,32 +99,32 @@ func (w *catchUpWatch) run(ctx context.Context, c *client.Client) error {
 		}
 	}
 	if len(last.GetCatchUps()) > 0 {
-		return checkFailed("the watch has ended, but the catch-up continues: repeat the command to watch")
+		return cli.CheckFailed("the watch has ended, but the catch-up continues: repeat the command to watch")
 	}
 	return nil
 }
 
 func (w *catchUpWatch) show(res *tierqv1.ListCatchUpsResponse) error {
-	if len(res.CatchUps) == 0 && !w.json {
-		_, err := fmt.Fprintln(w.out, "no replica is catching up")
+	if len(res.CatchUps) == 0 && !w.app.JSON {
+		_, err := fmt.Fprintln(w.app.Out, "no replica is catching up")
 		return err
 	}
-	t := newTable("QUEUE", "PARTITION", "HOST", "HEAL", "PHASE", "FETCHED", "MISSING", "REUSED", "PER_SECOND",
+	t := cli.NewTable("QUEUE", "PARTITION", "HOST", "HEAL", "PHASE", "FETCHED", "MISSING", "REUSED", "PER_SECOND",
 		"SOURCES", "REASON", "TENANT")
 	for _, r := range res.CatchUps {
-		t.add(r.Queue, r.Partition, r.Host, r.Heal, r.Phase, w.size(r.FetchedBytes), w.size(r.MissingBytes),
+		t.AddRow(r.Queue, r.Partition, r.Host, r.Heal, r.Phase, w.size(r.FetchedBytes), w.size(r.MissingBytes),
 			w.size(r.ReusedBytes), w.size(r.BytesPerSecond), w.sources(r.Sources), r.Reason, r.Tenant)
 	}
 	if res.Omitted > 0 {
-		w.complain(fmt.Sprintf("%d more replicas are not shown: name a queue", res.Omitted))
+		w.app.Note(fmt.Sprintf("%d more replicas are not shown: name a queue", res.Omitted))
 	}
-	return w.print(t)
+	return w.app.Print(t)
 }
 
 // size is a number of bytes in JSON, and MiB in a table.
 func (w *catchUpWatch) size(bytes uint64) any {
 	switch {
-	case w.json:
+	case w.app.JSON:
 		return bytes
 	case bytes == 0:
 		return ""
@@ -141,7 +142,7 @@ func (w *catchUpWatch) sources(all []*tierqv1.CatchUpSource) any {
 		}
 		texts = append(texts, text)
 	}
-	if w.json {
+	if w.app.JSON {
 		return objects
 	}
 	return strings.Join(texts, ", ")

@@ -4,57 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func snapshotCommand(a *app) *cobra.Command {
-	return parent("snapshot", "back up queues to a directory, and restore them",
+func snapshotCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("snapshot", "back up queues to a directory, and restore them",
 		snapshotRun(a), snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a), snapshotRestore(a))
 }
 
-// withPatience runs f with a client for as long as it takes, or --timeout: backups are as large as queues are. An interrupt ends it.
-func (a *app) withPatience(ctx context.Context, f func(context.Context, *client.Client) error) error {
-	o, err := a.options()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := a.withinTimeout(ctx)
-	defer cancel()
-	return withOptions(ctx, o, f)
-}
-
-// namedPartitions is how many partitions a reporter names for sure.
-const namedPartitions = 100
-
-// reporter prints, on stderr, what a backup or restore does, at most once a second, and a partition's beginning and end.
-func (a *app) reporter(verb string) backup.Progress {
-	var last time.Time
-	key, begun := "", 0
-	return func(queue string, partition int, done, total uint64) {
-		now, this := time.Now(), fmt.Sprint(queue, "\x00", partition)
-		if this != key {
-			begun++
-		}
-		if now.Sub(last) < time.Second && (begun > namedPartitions || this == key && (total == 0 || done < total)) {
-			return
-		}
-		key, last = this, now
-		of := ""
-		if total > 0 {
-			of = fmt.Sprintf(" of %d", total)
-		}
-		fmt.Fprintf(a.err, "%s %s partition %d: %d%s bytes\n", verb, queue, partition, done, of)
-	}
-}
-
-func snapshotSave(a *app) *cobra.Command {
+func snapshotSave(a *cli.App) *cobra.Command {
 	var all bool
 	var base string
 	c := &cobra.Command{
@@ -70,16 +36,16 @@ func snapshotSave(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, queues := args[len(args)-1], args[:len(args)-1]
 			if all == (len(queues) > 0) {
-				return usagef("name queues and a directory, or --all and a directory")
+				return cli.Usagef("name queues and a directory, or --all and a directory")
 			}
 			for _, q := range queues {
-				if err := checkName("queue", q); err != nil {
+				if err := cli.CheckName("queue", q); err != nil {
 					return err
 				}
 			}
-			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
+			return withFleet(cmd.Context(), a, func(ctx context.Context, fleet backup.Fleet) error {
 				fleet.Base = base
-				return a.save(ctx, fleet, queues, dir)
+				return save(ctx, a, fleet, queues, dir)
 			})
 		},
 	}
@@ -91,52 +57,52 @@ func snapshotSave(a *app) *cobra.Command {
 }
 
 // save writes a backup of some queues, or of all if none is named.
-func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir string) (err error) {
+func save(ctx context.Context, a *cli.App, fleet backup.Fleet, queues []string, dir string) (err error) {
 	var m *backup.Manifest
 	if len(queues) == 0 {
-		m, err = fleet.SaveAndRecord(ctx, dir, a.reporter("saved"))
+		m, err = fleet.SaveAndRecord(ctx, dir, a.BackupProgress("saved"))
 	} else {
-		m, err = fleet.Save(ctx, queues, dir, a.reporter("saved"))
+		m, err = fleet.Save(ctx, queues, dir, a.BackupProgress("saved"))
 	}
 	switch {
 	case errors.Is(err, backup.ErrBase) && backup.IsCorrupt(err):
-		return checkFailed(err.Error() + ": give --base another backup, or leave the flag out")
+		return cli.CheckFailed(err.Error() + ": give --base another backup, or leave the flag out")
 	case errors.Is(err, backup.ErrBase):
-		return usagef("%v: give --base a finished backup, or leave the flag out", err)
+		return cli.Usagef("%v: give --base a finished backup, or leave the flag out", err)
 	case errors.Is(err, backup.ErrNoQueues) && fleet.Tenant != "":
-		return checkFailedf("tenant %s has no queues: %v", fleet.Tenant, err)
+		return cli.CheckFailedf("tenant %s has no queues: %v", fleet.Tenant, err)
 	case errors.Is(err, backup.ErrNoQueues):
-		return checkFailed("the fleet has no queues: " + err.Error())
+		return cli.CheckFailed("the fleet has no queues: " + err.Error())
 	case err != nil && m != nil && len(queues) == 0:
-		return ifCancelled(backupError(err), "%s is saved, but the fleet may not have recorded the backup", dir)
+		return cli.OnCancel(cli.BackupError(err), "%s is saved, but the fleet may not have recorded the backup", dir)
 	case err != nil:
-		return ifCancelled(err, "%s has no backup yet: repeat the command", dir)
+		return cli.OnCancel(err, "%s has no backup yet: repeat the command", dir)
 	}
 	if len(m.Tenants) > 1 {
-		a.complain(fmt.Sprintf("%d tenants are saved with their quotas; the secrets of tokens are not saved",
+		a.Note(fmt.Sprintf("%d tenants are saved with their quotas; the secrets of tokens are not saved",
 			len(m.Tenants)))
 	}
 	if fleet.Base != "" {
-		return a.printIncrement(m)
+		return printIncrement(a, m)
 	}
-	return a.printBackup(m)
+	return printBackup(a, m)
 }
 
 // printIncrement is printBackup with the bytes that a save on a base has written and reused.
-func (a *app) printIncrement(m *backup.Manifest) error {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256",
+func printIncrement(a *cli.App, m *backup.Manifest) error {
+	t := cli.NewTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256",
 		"WRITTEN", "REUSED", "TENANT")
 	var total, reused uint64
 	for _, q := range m.Queues {
 		for n, p := range q.Partitions {
-			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.TotalBytes(), p.File, p.SHA256,
+			t.AddRow(q.Name, n, p.Shard, p.Index, p.Keys, p.TotalBytes(), p.File, p.SHA256,
 				p.TotalBytes()-p.ReusedBytes, p.ReusedBytes, q.Tenant)
 			total, reused = total+p.TotalBytes(), reused+p.ReusedBytes
 		}
 	}
-	a.complain(fmt.Sprintf("%d bytes written (%.1f %%), %d bytes reused from the base",
+	a.Note(fmt.Sprintf("%d bytes written (%.1f %%), %d bytes reused from the base",
 		total-reused, 100*float64(total-reused)/float64(max(total, 1)), reused))
-	return a.print(t)
+	return a.Print(t)
 }
 
 func tenantNames(m *backup.Manifest) string {
@@ -147,31 +113,31 @@ func tenantNames(m *backup.Manifest) string {
 	return strings.Join(names, ",")
 }
 
-func (a *app) printBackup(m *backup.Manifest) error {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256", "TENANT")
+func printBackup(a *cli.App, m *backup.Manifest) error {
+	t := cli.NewTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256", "TENANT")
 	for _, q := range m.Queues {
 		for n, p := range q.Partitions {
-			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.TotalBytes(), p.File, p.SHA256, q.Tenant)
+			t.AddRow(q.Name, n, p.Shard, p.Index, p.Keys, p.TotalBytes(), p.File, p.SHA256, q.Tenant)
 		}
 	}
-	return a.print(t)
+	return a.Print(t)
 }
 
-func snapshotList(a *app) *cobra.Command {
+func snapshotList(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list DIR",
 		Short: "list the backups in a directory, which may itself be a backup",
 		RunE: func(_ *cobra.Command, args []string) error {
 			list, err := backup.List(args[0])
 			if err != nil {
-				return backupError(err)
+				return cli.BackupError(err)
 			}
-			t := newTable("DIR", "CREATED", "FLEET", "QUEUES", "PARTITIONS", "BYTES", "ID", "ERROR", "TENANTS")
+			t := cli.NewTable("DIR", "CREATED", "FLEET", "QUEUES", "PARTITIONS", "BYTES", "ID", "ERROR", "TENANTS")
 			damaged := 0
 			for _, e := range list {
 				if e.Err != nil {
 					damaged++
-					t.add(e.Dir, "", "", 0, 0, 0, "", e.Err.Error(), "")
+					t.AddRow(e.Dir, "", "", 0, 0, 0, "", e.Err.Error(), "")
 					continue
 				}
 				partitions, bytes := 0, uint64(0)
@@ -182,63 +148,50 @@ func snapshotList(a *app) *cobra.Command {
 					}
 				}
 				created := time.UnixMilli(e.Manifest.CreatedMs).UTC().Format(time.RFC3339)
-				t.add(e.Dir, created, e.Manifest.Fleet, len(e.Manifest.Queues), partitions, bytes, e.Manifest.ID, "",
+				t.AddRow(e.Dir, created, e.Manifest.Fleet, len(e.Manifest.Queues), partitions, bytes, e.Manifest.ID, "",
 					tenantNames(e.Manifest))
 			}
-			if err := a.print(t); err != nil {
+			if err := a.Print(t); err != nil {
 				return err
 			}
 			if damaged > 0 {
-				return checkFailedf("%d backups have a damaged manifest: restore that file, or take the backup again",
-					damaged)
+				return cli.CheckFailedf(
+					"%d backups have a damaged manifest: restore that file, or take the backup again", damaged)
 			}
 			return nil
 		},
 	}
 }
 
-func snapshotDescribe(a *app) *cobra.Command {
+func snapshotDescribe(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe DIR",
 		Short: "show the queues and partitions of a backup, without verifying their data",
 		RunE: func(_ *cobra.Command, args []string) error {
 			m, err := backup.Open(args[0])
 			if err != nil {
-				return backupError(err)
+				return cli.BackupError(err)
 			}
-			return a.printBackup(m)
+			return printBackup(a, m)
 		},
 	}
 }
 
-func snapshotVerify(a *app) *cobra.Command {
+func snapshotVerify(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
 		Short: "verify every checksum and record of a backup, offline; the exit code is 4 if the backup is damaged",
-		RunE: readingFiles(func(args []string) error {
-			m, err := backup.Verify(args[0], a.reporter("verified"))
+		RunE: cli.FileRunE(func(args []string) error {
+			m, err := backup.Verify(args[0], a.BackupProgress("verified"))
 			if err != nil {
-				return backupError(err)
+				return cli.BackupError(err)
 			}
-			return a.printBackup(m)
+			return printBackup(a, m)
 		}),
 	}
 }
 
-// backupError tells a wrong path, which the user can mend, from a damaged backup.
-func backupError(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case backup.IsCorrupt(err):
-		return checkFailed(err.Error() + ": do not use any part of this backup: take another backup")
-	case errors.Is(err, fs.ErrNotExist):
-		return usagef("%v", err)
-	}
-	return err
-}
-
-func snapshotRestore(a *app) *cobra.Command {
+func snapshotRestore(a *cli.App) *cobra.Command {
 	var o backup.RestoreOptions
 	var replace, abort bool
 	c := &cobra.Command{
@@ -255,23 +208,23 @@ func snapshotRestore(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, n := range [...]string{o.As, o.Queue} {
 				if n != "" {
-					if err := checkName("queue", n); err != nil {
+					if err := cli.CheckName("queue", n); err != nil {
 						return err
 					}
 				}
 			}
-			o.Progress = a.reporter("restored")
-			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) (err error) {
+			o.Progress = a.BackupProgress("restored")
+			return withFleet(cmd.Context(), a, func(ctx context.Context, fleet backup.Fleet) (err error) {
 				if abort {
-					return ifCancelled(backupError(fleet.Abort(ctx, args[0], o)),
+					return cli.OnCancel(cli.BackupError(fleet.Abort(ctx, args[0], o)),
 						"a part of the unfinished restore may be left: repeat the command")
 				}
 				if replace {
 					if o.Replace, err = fleet.Replaced(ctx, args[0], o); err != nil {
-						return backupError(err)
+						return cli.BackupError(err)
 					}
 				}
-				return a.restore(ctx, fleet, args[0], o)
+				return restore(ctx, a, fleet, args[0], o)
 			})
 		},
 	}
@@ -288,25 +241,25 @@ func snapshotRestore(a *app) *cobra.Command {
 	return c
 }
 
-func (a *app) restore(ctx context.Context, fleet backup.Fleet, dir string, o backup.RestoreOptions) error {
+func restore(ctx context.Context, a *cli.App, fleet backup.Fleet, dir string, o backup.RestoreOptions) error {
 	done, err := fleet.Restore(ctx, dir, o)
-	t := newTable("QUEUE", "QUEUE_ID", "PARTITIONS", "WAS_COMPLETE", "TENANT")
+	t := cli.NewTable("QUEUE", "QUEUE_ID", "PARTITIONS", "WAS_COMPLETE", "TENANT")
 	for _, r := range done {
-		t.add(r.Name, r.QueueID, r.Partitions, r.Before, r.Tenant)
+		t.AddRow(r.Name, r.QueueID, r.Partitions, r.Before, r.Tenant)
 	}
 	if len(done) > 0 || err == nil {
-		if perr := a.print(t); perr != nil {
+		if perr := a.Print(t); perr != nil {
 			return perr
 		}
 	}
 	if err == nil {
-		err = a.listMissingTokens(ctx, fleet, dir, o)
+		err = listMissingTokens(ctx, a, fleet, dir, o)
 	}
-	if err != nil && isCancelled(ctx) {
+	if err != nil && cli.IsCancelled(ctx) {
 		return fmt.Errorf("%d queues are restored: repeat the command to continue, or add --abort to remove the "+
 			"unfinished queues", len(done))
 	}
-	return backupError(err)
+	return cli.BackupError(err)
 }
 
 var _ interface {
@@ -316,6 +269,6 @@ var _ interface {
 } = (*client.Client)(nil)
 
 // backupCommands returns the top-level command snapshot.
-func backupCommands(a *app) []*cobra.Command {
+func backupCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{snapshotCommand(a)}
 }

@@ -7,11 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func snapshotRun(a *app) *cobra.Command {
+func snapshotRun(a *cli.App) *cobra.Command {
 	var keep int
 	c := &cobra.Command{
 		Use:   "run DIR",
@@ -25,13 +26,13 @@ func snapshotRun(a *app) *cobra.Command {
 			"The exit code is 3 if a later run may succeed by itself, for example if a partition has no leader.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < 1 || keep > backup.MaxKeep {
-				return usagef("--keep %d: keep 1 to %d backups", keep, backup.MaxKeep)
+				return cli.Usagef("--keep %d: keep 1 to %d backups", keep, backup.MaxKeep)
 			}
 			if cmd.Flags().Changed("tenant") {
-				return usagef("--tenant: this command saves all tenants: leave the flag out")
+				return cli.Usagef("--tenant: this command saves all tenants: leave the flag out")
 			}
-			return asOutage(a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
-				return a.runBackup(ctx, fleet, args[0], keep)
+			return asOutage(withFleet(cmd.Context(), a, func(ctx context.Context, fleet backup.Fleet) error {
+				return runBackup(ctx, a, fleet, args[0], keep)
 			}))
 		},
 	}
@@ -40,22 +41,22 @@ func snapshotRun(a *app) *cobra.Command {
 	return c
 }
 
-func (a *app) runBackup(ctx context.Context, fleet backup.Fleet, dir string, keep int) error {
-	done, err := fleet.Run(ctx, dir, keep, a.reporter("saved"))
+func runBackup(ctx context.Context, a *cli.App, fleet backup.Fleet, dir string, keep int) error {
+	done, err := fleet.Run(ctx, dir, keep, a.BackupProgress("saved"))
 	if done.Manifest != nil || err == nil {
-		if err := a.print(runTable(done)); err != nil {
+		if err := a.Print(runTable(done)); err != nil {
 			return err
 		}
 	}
 	switch {
 	case errors.Is(err, backup.ErrRunning):
-		return checkFailed(err.Error() + ": wait until that run has ended")
+		return cli.CheckFailed(err.Error() + ": wait until that run has ended")
 	case errors.Is(err, backup.ErrLatest):
-		return checkFailedf("%s is saved, but %v", done.Dir, err)
+		return cli.CheckFailedf("%s is saved, but %v", done.Dir, err)
 	case done.Manifest != nil:
-		return ifCancelled(err, "%s is saved, but the fleet may not have recorded the backup", done.Dir)
+		return cli.OnCancel(err, "%s is saved, but the fleet may not have recorded the backup", done.Dir)
 	}
-	return ifCancelled(err, "%s has no new backup, and has lost none: repeat the command", dir)
+	return cli.OnCancel(err, "%s has no new backup, and has lost none: repeat the command", dir)
 }
 
 // outageError is a refusal that ends with the exit code of a fleet that does not answer.
@@ -82,8 +83,8 @@ func asOutage(err error) error {
 	return err
 }
 
-func runTable(done backup.RunResult) *table {
-	t := newTable("DIR", "QUEUES", "PARTITIONS", "BYTES", "WRITTEN", "REUSED", "PRUNED", "ID")
+func runTable(done backup.RunResult) *cli.Table {
+	t := cli.NewTable("DIR", "QUEUES", "PARTITIONS", "BYTES", "WRITTEN", "REUSED", "PRUNED", "ID")
 	if done.Manifest == nil {
 		return t
 	}
@@ -94,7 +95,7 @@ func runTable(done backup.RunResult) *table {
 			partitions, total, reused = partitions+1, total+p.TotalBytes(), reused+p.ReusedBytes
 		}
 	}
-	t.add(done.Dir, len(done.Manifest.Queues), partitions, total, total-reused, reused, len(done.Removed),
+	t.AddRow(done.Dir, len(done.Manifest.Queues), partitions, total, total-reused, reused, len(done.Removed),
 		done.Manifest.ID)
 	return t
 }

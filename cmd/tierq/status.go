@@ -7,11 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func statusCommand(a *app) *cobra.Command {
+func statusCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the fleet (cluster) and the health of its hosts",
@@ -22,56 +23,56 @@ func statusCommand(a *app) *cobra.Command {
 			"CAUSE is disk, engine or links, and stderr has the details.\n\n" +
 			"Stderr also names each host that is alive but unreachable on its raft or peer port, and each host\n" +
 			"whose cold (idle) replicas are still catching up.",
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			if err := a.checkTenant(ctx, c); err != nil {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
+			if err := a.CheckTenant(ctx, c); err != nil {
 				return err
 			}
 			st, err := c.FleetStatus(ctx)
 			if err != nil {
 				return err
 			}
-			defer a.noteReturns(st)
-			defer a.notePorts(st)
-			defer a.noteHealth(st)
-			return a.printStatus(st)
+			defer noteColdCatchUp(a, st)
+			defer notePorts(a, st)
+			defer noteHealth(a, st)
+			return printStatus(a, st)
 		}),
 	}
 }
 
-func (a *app) printStatus(st *tierqv1.FleetStatusResponse) error {
-	head := newTable("FLEET", "HOST", "VERSION", "UPTIME_S", "CATALOG_LEADER", "CATALOG_EPOCH", "CATALOG_VERSION")
+func printStatus(a *cli.App, st *tierqv1.FleetStatusResponse) error {
+	head := cli.NewTable("FLEET", "HOST", "VERSION", "UPTIME_S", "CATALOG_LEADER", "CATALOG_EPOCH", "CATALOG_VERSION")
 	row := []any{st.FleetId, st.Host, st.Version, st.UptimeMs / 1000, st.CatalogLeaderHost, st.CatalogLeaderEpoch, st.CatalogVersion}
-	hosts := newTable("HOST", "ROLE", "ALIVE", "ANSWERS", "API", "DOMAIN", "SILENT")
-	forPerson := a.outIsTerminal && !a.json
+	hosts := cli.NewTable("HOST", "ROLE", "ALIVE", "ANSWERS", "API", "DOMAIN", "SILENT")
+	forPerson := a.OutIsTerminal && !a.JSON
 	if forPerson {
-		hosts.columns[3] = "ASKED"
+		hosts.Columns[3] = "ASKED"
 	}
 	for _, h := range st.Hosts {
 		silent := any((time.Duration(h.SilentMs) * time.Millisecond).String())
-		if a.json {
+		if a.JSON {
 			silent = h.SilentMs
 		}
 		asked := any(h.Self)
 		if forPerson && !h.Self {
 			asked = nil
 		}
-		hosts.add(h.Id, h.Role, h.Alive, asked, h.Api, h.Domain, silent)
+		hosts.AddRow(h.Id, h.Role, h.Alive, asked, h.Api, h.Domain, silent)
 	}
 	addHealth(hosts, st.Hosts)
-	if a.json {
-		hosts.columns[6] = "SILENT_MS"
-		hj, err := hosts.array()
+	if a.JSON {
+		hosts.Columns[6] = "SILENT_MS"
+		hj, err := hosts.JSONArray()
 		if err != nil {
 			return err
 		}
-		head.columns = append(head.columns, "HOSTS")
-		head.add(append(row, hj)...)
-		return a.printOne(head)
+		head.Columns = append(head.Columns, "HOSTS")
+		head.AddRow(append(row, hj)...)
+		return a.PrintOne(head)
 	}
-	head.add(row...)
-	if err := head.writeText(a.out); err != nil {
+	head.AddRow(row...)
+	if err := head.WriteText(a.Out); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.out)
-	return hosts.writeText(a.out)
+	fmt.Fprintln(a.Out)
+	return hosts.WriteText(a.Out)
 }

@@ -6,14 +6,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func tenantCommand(a *app) *cobra.Command {
-	return parent("tenant", "manage tenants, which own queues and have quotas",
+func tenantCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("tenant", "manage tenants, which own queues and have quotas",
 		tenantCreate(a), tenantConfigure(a), tenantPut(a), tenantList(a), tenantDescribe(a), tenantDelete(a))
 }
 
@@ -23,7 +25,7 @@ const tenantPutHelp = `Create a tenant, or replace its quotas (docs/operate/quot
 them. A command with only these flags changes nothing else. Any other command sets --max-queues,
 --max-bytes and --publish-rate together, so repeat the values that should stay.`
 
-func tenantPut(a *app) *cobra.Command {
+func tenantPut(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "put NAME", Short: "create a tenant, or replace its quotas", Long: tenantPutHelp}
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		if q.hasTotals() || !q.hasLimits() {
@@ -31,10 +33,10 @@ func tenantPut(a *app) *cobra.Command {
 		}
 		return q.over(name, have), nil
 	}
-	return a.quotaCommand(c, a.print, plan)
+	return quotaCommand(a, c, a.Print, plan)
 }
 
-func tenantCreate(a *app) *cobra.Command {
+func tenantCreate(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "create a tenant; safe to repeat with the same quotas"}
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		if have != nil {
@@ -42,21 +44,21 @@ func tenantCreate(a *app) *cobra.Command {
 		}
 		return q.over(name, nil), nil
 	}
-	return a.quotaCommand(c, a.printOptions, plan)
+	return quotaCommand(a, c, a.PrintVertical, plan)
 }
 
-func tenantConfigure(a *app) *cobra.Command {
+func tenantConfigure(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "configure NAME", Short: "change a tenant's quotas, or show them if no flag is given"}
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		switch {
 		case have == nil:
-			return nil, checkFailed(advice.NoTenant(name))
+			return nil, cli.CheckFailed(advice.NoTenant(name))
 		case !q.hasTotals() && !q.hasLimits():
 			return nil, nil
 		}
 		return q.over(name, have), nil
 	}
-	return a.quotaCommand(c, a.printOptions, plan)
+	return quotaCommand(a, c, a.PrintVertical, plan)
 }
 
 // putTenant stores a tenant and returns the quotas that are then in force.
@@ -66,7 +68,7 @@ func putTenant(ctx context.Context, c *client.Client, t *tierqv1.Tenant, hasLimi
 	}
 	stored, err := listedTenant(ctx, c, t.Name)
 	if err != nil {
-		return nil, ifCancelled(err, "tenant %s is stored: `tierq tenant list` shows its quotas", t.Name)
+		return nil, cli.OnCancel(err, "tenant %s is stored: `tierq tenant list` shows its quotas", t.Name)
 	}
 	if hasLimits && stored.GetLeases() == nil {
 		return nil, code.New(code.MutationFenced, "the host runs an older version, which has ignored the quotas of "+
@@ -86,22 +88,22 @@ func listedTenant(ctx context.Context, c *client.Client, name string) (*tierqv1.
 	return nil, err
 }
 
-func tenantList(a *app) *cobra.Command {
+func tenantList(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "list the tenants with their quotas and usage",
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 			ts, err := c.ListTenants(ctx)
 			if err != nil {
 				return err
 			}
-			a.noteOldList(ctx, c)
-			return a.print(tenantTable(ts, true))
+			a.NoteStaleCatalog(ctx, c)
+			return a.Print(tenantTable(ts, true))
 		}),
 	}
 }
 
-func tenantDescribe(a *app) *cobra.Command {
+func tenantDescribe(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe [NAME]",
 		Short: "show a tenant's quotas and usage",
@@ -112,31 +114,31 @@ func tenantDescribe(a *app) *cobra.Command {
 			if len(args) == 0 {
 				return nil
 			}
-			if c.Flags().Changed("tenant") && a.tenant != args[0] {
-				return usagef("the argument %.80q and --tenant %.80q name different tenants: give only one",
-					args[0], a.tenant)
+			if c.Flags().Changed("tenant") && a.Tenant != args[0] {
+				return cli.Usagef("the argument %.80q and --tenant %.80q name different tenants: give only one",
+					args[0], a.Tenant)
 			}
-			a.tenant = args[0]
-			return checkName("tenant", args[0])
+			a.Tenant = args[0]
+			return cli.CheckName("tenant", args[0])
 		},
-		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, _ []string) error {
 			o, err := c.Overview(ctx, &tierqv1.OverviewRequest{})
 			switch {
 			case err != nil:
 				return err
 			case o.Tenant != nil:
-				return a.printOptions(tenantTable([]*tierqv1.Tenant{o.Tenant}, true))
+				return a.PrintVertical(tenantTable([]*tierqv1.Tenant{o.Tenant}, true))
 			case len(o.Caller.GetGrants()) > 0:
 				return code.New(code.NotPermitted, "quotas cover all queues of the tenant: use a token without grants")
 			}
-			return cmp.Or(a.checkTenant(ctx, c), error(code.New(code.MutationFenced,
+			return cmp.Or(a.CheckTenant(ctx, c), error(code.New(code.MutationFenced,
 				"host %d reports no quotas, probably because it runs an older version: upgrade the host, then "+
 					"repeat", o.Host)))
 		}),
 	}
 }
 
-func tenantTable(ts []*tierqv1.Tenant, queues bool) *table {
+func tenantTable(ts []*tierqv1.Tenant, queues bool) *cli.Table {
 	columns := []string{"TENANT", "MAX_QUEUES", "PUBLISH_RATE"}
 	if queues {
 		columns = append(columns, "QUEUES")
@@ -150,7 +152,7 @@ func tenantTable(ts []*tierqv1.Tenant, queues bool) *table {
 			columns = append(columns, name)
 		}
 	}
-	t := newTable(columns...)
+	t := cli.NewTable(columns...)
 	for _, one := range ts {
 		row := []any{one.Name, one.MaxQueues, one.PublishRate}
 		if queues {
@@ -165,17 +167,18 @@ func tenantTable(ts []*tierqv1.Tenant, queues bool) *table {
 				row = append(row, q.GetUsed())
 			}
 		}
-		t.add(row...)
+		t.AddRow(row...)
 	}
 	return t
 }
 
-func tenantDelete(a *app) *cobra.Command {
+func tenantDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a tenant and its tokens; the tenant must have no queues",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.DeleteTenant(ctx, args[0]) })
+			return a.WithClient(cmd.Context(),
+				func(ctx context.Context, c *client.Client) error { return c.DeleteTenant(ctx, args[0]) })
 		},
 	}
 }

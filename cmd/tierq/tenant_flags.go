@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -77,7 +78,7 @@ func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 		{"max-streams", uint64(have.Streams.GetLimit()), uint64(q.streams)},
 	} {
 		if quota.want != 0 && quota.want != quota.have {
-			return checkFailedf("tenant %q exists with --%s %d, not %d: change it with %s",
+			return cli.CheckFailedf("tenant %q exists with --%s %d, not %d: change it with %s",
 				have.Name, quota.flag, quota.have, quota.want,
 				advice.Command("tierq tenant configure %s --%s %d", have.Name, quota.flag, quota.want))
 		}
@@ -87,11 +88,11 @@ func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 
 // quotaCommand makes a command that takes a tenant's name and the quota flags. plan gets the tenant as it is, or nil,
 // and returns what to put, or nil to change nothing. show prints the tenant.
-func (a *app) quotaCommand(c *cobra.Command, show func(*table) error,
+func quotaCommand(a *cli.App, c *cobra.Command, show func(*cli.Table) error,
 	plan func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error)) *cobra.Command {
 	var quotas quotaFlags
 	quotas.add(c)
-	c.RunE = a.calling(func(ctx context.Context, cl *client.Client, args []string) error {
+	c.RunE = a.ClientRunE(func(ctx context.Context, cl *client.Client, args []string) error {
 		have, err := listedTenant(ctx, cl, args[0])
 		if err != nil {
 			return err

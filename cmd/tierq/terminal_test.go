@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 )
@@ -28,15 +29,15 @@ func TestNoSteeringCharacterIsPrinted(t *testing.T) {
 
 func testNoSteeringCharacterIsPrinted(t *testing.T) {
 	const text = "a" + steering + "ü日本"
-	table := newTable("TEXT")
-	table.add(text)
+	table := cli.NewTable("TEXT")
+	table.AddRow(text)
 	var out bytes.Buffer
-	require.NoError(t, table.writeText(&out))
+	require.NoError(t, table.WriteText(&out))
 	require.Regexp(t, "^TEXT\na +ü日本\n$", out.String())
-	require.Equal(t, "\ufffd", cell("\x9b"))
+	require.Equal(t, "\ufffd", cli.Cell("\x9b"))
 
 	out.Reset()
-	require.NoError(t, table.writeJSON(&out))
+	require.NoError(t, table.WriteJSON(&out))
 	requirePlain(t, out.String())
 	var rows []struct{ Text string }
 	require.NoError(t, json.Unmarshal(out.Bytes(), &rows))
@@ -64,7 +65,7 @@ func testBodiesArePlainOnATerminal(t *testing.T) {
 	s.ok("queue", "create", "q")
 	s.ok("send", "q", "a\n\tb"+steering)
 	var out, errs bytes.Buffer
-	root := (&app{out: &out, err: &errs, outIsTerminal: true}).rootCommand()
+	root := rootCommand(&cli.App{Out: &out, Err: &errs, OutIsTerminal: true})
 	root.SetArgs([]string{"--addr", s.fleet.Addrs()[0], "receive", "q"})
 	require.NoError(t, root.ExecuteContext(t.Context()))
 	require.Regexp(t, "^a\n\tb +\n$", out.String())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -33,11 +34,12 @@ func (f *termFlags) apply(c *cobra.Command, t *tierqv1.Token) error {
 	grants, err := api.ParseGrants(f.allow)
 	switch {
 	case err != nil:
-		return usagef("--allow: %v", err)
+		return cli.Usagef("--allow: %v", err)
 	case c.Flags().Changed("allow") && len(t.Roles) > 0:
-		return usagef("--role and --allow cannot be combined: write a role for all queues as --allow 'consume:*'")
+		return cli.Usagef("--role and --allow cannot be combined: write a role for all queues as --allow 'consume:*'")
 	case grants == "" && len(t.Roles) == 0:
-		return usagef("a token needs a role: give --role produce, consume, admin or operator, or --allow ROLE:QUEUE")
+		return cli.Usagef(
+			"a token needs a role: give --role produce, consume, admin or operator, or --allow ROLE:QUEUE")
 	}
 	t.Grants = grants.List()
 	if c.Flags().Changed("expires") {
@@ -49,10 +51,11 @@ func (f *termFlags) apply(c *cobra.Command, t *tierqv1.Token) error {
 func parseExpiry(text string, now time.Time) (unixMs uint64, _ error) {
 	at, err := notation.ParseFuture(text, now)
 	if err != nil {
-		return 0, usagef("--expires %v", err)
+		return 0, cli.Usagef("--expires %v", err)
 	}
 	if life := at.Sub(now); life < time.Second || life > maxTokenDays*24*time.Hour {
-		return 0, usagef("--expires %.80q: choose 1s to %dd from now, or leave the flag out for a token without an end",
+		return 0, cli.Usagef(
+			"--expires %.80q: choose 1s to %dd from now, or leave the flag out for a token without an end",
 			text, maxTokenDays)
 	}
 	return uint64(at.UnixMilli()), nil
@@ -61,19 +64,19 @@ func parseExpiry(text string, now time.Time) (unixMs uint64, _ error) {
 // termCells returns the columns GRANTS and EXPIRES.
 func termCells(t *tierqv1.Token) (grants string, expires any) {
 	if t.ExpiresUnixMs != 0 {
-		expires = stamp(t.ExpiresUnixMs)
+		expires = cli.Timestamp(t.ExpiresUnixMs)
 	}
 	return strings.Join(t.Grants, ","), expires
 }
 
 func hasExpired(t *tierqv1.Token) bool {
-	return t.ExpiresUnixMs != 0 && !time.Now().Before(stamp(t.ExpiresUnixMs))
+	return t.ExpiresUnixMs != 0 && !time.Now().Before(cli.Timestamp(t.ExpiresUnixMs))
 }
 
 // withTerms adds the terms of a new token to its row. Without terms the secret stays the last word, for scripts.
-func withTerms(out *table, t *tierqv1.Token) *table {
+func withTerms(out *cli.Table, t *tierqv1.Token) *cli.Table {
 	if grants, expires := termCells(t); grants != "" || expires != nil {
-		out.columns, out.rows[0] = append(out.columns, "GRANTS", "EXPIRES"), append(out.rows[0], grants, expires)
+		out.Columns, out.Rows[0] = append(out.Columns, "GRANTS", "EXPIRES"), append(out.Rows[0], grants, expires)
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
@@ -23,14 +24,14 @@ func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 }
 
 func commandAt(t *testing.T, path string) *cobra.Command {
-	c, rest, err := (&app{}).rootCommand().Find(strings.Fields(path))
+	c, rest, err := rootCommand(&cli.App{}).Find(strings.Fields(path))
 	require.NoError(t, err)
 	require.Empty(t, rest)
 	return c
 }
 
 func TestEveryFlagTakesUnits(t *testing.T) {
-	eachCommand((&app{}).rootCommand(), func(c *cobra.Command) {
+	eachCommand(rootCommand(&cli.App{}), func(c *cobra.Command) {
 		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			text, want := "1e2", "100"
 			switch kind := f.Value.Type(); {
@@ -49,7 +50,7 @@ func TestEveryFlagTakesUnits(t *testing.T) {
 }
 
 func TestNoNameMeansTwoCommands(t *testing.T) {
-	eachCommand((&app{}).rootCommand(), func(c *cobra.Command) {
+	eachCommand(rootCommand(&cli.App{}), func(c *cobra.Command) {
 		var names []string
 		for _, sub := range c.Commands() {
 			names = append(append(names, sub.Name()), sub.Aliases...)
@@ -114,7 +115,7 @@ func FuzzCursor(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		var at cursor
+		var at cli.Cursor
 		if at.Set(text) == nil {
 			require.Regexp(t, `^(\d+:[1-9]\d*(:[1-9]\d*)?)?$`, text)
 		}

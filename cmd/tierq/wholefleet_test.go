@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/backup"
@@ -64,10 +65,10 @@ func (f *tokenFleet) stats(queue string) (status int, body string) {
 
 // restoreUnchecked restores a queue as an older program does, which leaves the quotas to the hosts.
 func (f *tokenFleet) restoreUnchecked(tenant, queue, dir string) error {
-	a, flags := &app{}, pflag.NewFlagSet("", pflag.ContinueOnError)
-	a.registerFlags(flags)
+	a, flags := &cli.App{}, pflag.NewFlagSet("", pflag.ContinueOnError)
+	a.RegisterFlags(flags)
 	require.NoError(f.t, flags.Parse([]string{"--addr", f.api, "--token-file", f.path("operator"), "--tenant", tenant}))
-	return a.withPatience(f.t.Context(), func(ctx context.Context, c *client.Client) error {
+	return a.WithRetryingClient(f.t.Context(), func(ctx context.Context, c *client.Client) error {
 		_, err := backup.Restore(ctx, c, dir, backup.RestoreOptions{Queue: queue})
 		return err
 	})

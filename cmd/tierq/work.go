@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
 	"github.com/tierq/tierq/cmd/tierq/internal/work"
 	"github.com/tierq/tierq/internal/systemd"
 	"github.com/tierq/tierq/queue/client/metrics"
@@ -26,7 +28,7 @@ type workFlags struct {
 	metrics  string
 }
 
-func workCommand(a *app) *cobra.Command {
+func workCommand(a *cli.App) *cobra.Command {
 	var f workFlags
 	c := &cobra.Command{
 		Use:   "work QUEUE [GROUP] (--url URL | -- COMMAND...)",
@@ -42,11 +44,12 @@ func workCommand(a *app) *cobra.Command {
 			"After Ctrl-C or SIGTERM, running jobs get --drain to finish. The rest use no attempt.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.runner.Queue = args[0]
-			_, f.command.Args = splitCommand(cmd, cmd.Flags().Args())
-			if err := cmp.Or(checkNames(args[0], f.runner.Group), f.checkBounds(), f.checkMode(cmd)); err != nil {
+			_, f.command.Args = cmdline.SplitCommand(cmd, cmd.Flags().Args())
+			if err := cmp.Or(cli.CheckQueueAndGroup(args[0], f.runner.Group), f.checkBounds(),
+				f.checkMode(cmd)); err != nil {
 				return err
 			}
-			return a.work(cmd.Context(), f)
+			return runWorker(cmd.Context(), a, f)
 		},
 	}
 	fs := c.Flags()
@@ -67,16 +70,16 @@ func (f *workFlags) checkBounds() error {
 	const longest = 12 * time.Hour // of a lease and of a hold
 	switch r := f.runner; {
 	case r.Concurrency < 1 || r.Concurrency > work.MaxConcurrency:
-		return usagef("--concurrency %d: must be 1 to %d", r.Concurrency, work.MaxConcurrency)
+		return cli.Usagef("--concurrency %d: must be 1 to %d", r.Concurrency, work.MaxConcurrency)
 	case r.JobTimeout < time.Millisecond || r.JobTimeout > longest:
-		return usagef("--job-timeout %s: must be 1ms to 12h", r.JobTimeout)
+		return cli.Usagef("--job-timeout %s: must be 1ms to 12h", r.JobTimeout)
 	case r.Drain < 0 || r.Drain > longest:
-		return usagef("--drain %s: must be 0 to 12h", r.Drain)
+		return cli.Usagef("--drain %s: must be 0 to 12h", r.Drain)
 	case f.command.HoldFor < time.Second || f.command.HoldFor > longest:
-		return usagef("--hold-for %s: must be 1s to 12h", f.command.HoldFor)
+		return cli.Usagef("--hold-for %s: must be 1s to 12h", f.command.HoldFor)
 	}
 	if _, _, err := net.SplitHostPort(f.metrics); err != nil && f.metrics != "" {
-		return usagef("--metrics %.80q: must be HOST:PORT, such as 127.0.0.1:2112", f.metrics)
+		return cli.Usagef("--metrics %.80q: must be HOST:PORT, such as 127.0.0.1:2112", f.metrics)
 	}
 	return nil
 }
@@ -84,23 +87,23 @@ func (f *workFlags) checkBounds() error {
 func (f *workFlags) checkMode(c *cobra.Command) error {
 	posts := f.endpoint.URL != ""
 	if posts == (len(f.command.Args) > 0) {
-		return wrongArguments(c, "give either --url or a command after --")
+		return cmdline.WrongArguments(c, "give either --url or a command after --")
 	}
 	if posts && c.Flags().Changed("hold-for") {
-		return usagef("--hold-for needs a command: with --url, respond with 429 and Retry-After")
+		return cli.Usagef("--hold-for needs a command: with --url, respond with 429 and Retry-After")
 	}
 	for _, name := range []string{"ready-url", "content-type", "header-file"} {
 		if !posts && c.Flags().Changed(name) {
-			return usagef("--%s needs --url: leave the flag out", name)
+			return cli.Usagef("--%s needs --url: leave the flag out", name)
 		}
 	}
 	return nil
 }
 
-func (a *app) work(ctx context.Context, f workFlags) (err error) {
+func runWorker(ctx context.Context, a *cli.App, f workFlags) (err error) {
 	r := f.runner
-	r.Log, r.Metrics, r.Consumer = a.workLog(), metrics.New(), workerName()
-	if r.Target, err = a.workTarget(f); err != nil {
+	r.Log, r.Metrics, r.Consumer = workLog(a), metrics.New(), workerName()
+	if r.Target, err = workTarget(a, f); err != nil {
 		return err
 	}
 	if f.metrics != "" {
@@ -110,36 +113,36 @@ func (a *app) work(ctx context.Context, f workFlags) (err error) {
 		}
 		defer stop()
 	}
-	o, err := a.options()
+	o, err := a.ClientOptions()
 	if err != nil {
 		return err
 	}
 	o.Slog, o.RefreshEvery = r.Log, 0 // Unlike a short command, a worker must learn of new hosts.
-	if a.ownsProcess {
+	if a.OwnsProcess {
 		ctx, r.Abort = watchSignals(ctx)
 	}
-	return withOptions(ctx, o, r.Run)
+	return cli.WithNewClient(ctx, o, r.Run)
 }
 
-func (a *app) workTarget(f workFlags) (work.Target, error) {
+func workTarget(a *cli.App, f workFlags) (work.Target, error) {
 	if f.endpoint.URL == "" {
-		out := newLockedWriter(a.out)
-		if file, ok := a.out.(*os.File); ok {
+		out := cli.NewLockedWriter(a.Out)
+		if file, ok := a.Out.(*os.File); ok {
 			out = file
 		}
-		f.command.Stdout, f.command.Stderr = out, a.screen
+		f.command.Stdout, f.command.Stderr = out, a.Screen
 		return &f.command, f.command.Check()
 	}
 	endpoint, err := work.NewEndpoint(f.endpoint)
 	if err != nil {
-		return nil, usagef("%v", err)
+		return nil, cli.Usagef("%v", err)
 	}
 	return endpoint, nil
 }
 
-func (a *app) workLog() *slog.Logger {
-	out := systemd.Priorities(a.err, a.screen)
-	if a.json {
+func workLog(a *cli.App) *slog.Logger {
+	out := systemd.Priorities(a.Err, a.Screen)
+	if a.JSON {
 		return slog.New(slog.NewJSONHandler(out, nil))
 	}
 	return slog.New(slog.NewTextHandler(out, nil))
