@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/doctor"
 )
 
 // rootCommand builds the tree of all commands for one run. Each command of the first level needs a place in headings.
@@ -42,7 +43,7 @@ func rootCommand(a *cli.App) *cobra.Command {
 		fleetCommands(a, hostJoin(a)),
 		shardCommands(a),
 		backupCommands(a),
-		doctorCommands(a),
+		doctor.Commands(a),
 		benchCommands(a),
 	)...)
 	for _, command := range commands {

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -66,14 +66,14 @@ const statsTimeout = 5 * time.Second
 
 // adminListener is an address of --admin.
 type adminListener struct {
-	addr   string
-	client *http.Client
-	silent func() error // waits for the first call; nil if that was answered
+	addr       string
+	client     *http.Client
+	probeError func() error // waits for the first call; nil if that was answered
 }
 
-// greetAdmins calls the admin listeners at once, so that the wait for a silent one passes beside the other checks.
+// probeAdmins calls the admin listeners at once, so that the wait for a silent one passes beside the other checks.
 // done ends the calls and the connections.
-func greetAdmins(ctx context.Context, addrs []string) (all []adminListener, done func()) {
+func probeAdmins(ctx context.Context, addrs []string) (all []adminListener, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	hc := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}
 	var calls sync.WaitGroup
@@ -81,7 +81,7 @@ func greetAdmins(ctx context.Context, addrs []string) (all []adminListener, done
 		l := adminListener{addr: addr, client: hc}
 		var err error
 		greeted := make(chan struct{})
-		l.silent = func() error { <-greeted; return err }
+		l.probeError = func() error { <-greeted; return err }
 		calls.Go(func() {
 			defer close(greeted)
 			_, _, err = l.get(ctx, "/stats?queue=.") // No queue has that name, and any answer will do.
@@ -122,7 +122,7 @@ func (d *examination) examineStats(ctx context.Context, admin []adminListener, q
 
 // readAllStats reads the queues at one host, up to the first failure.
 func (l adminListener) readAllStats(ctx context.Context, queues []examinedQueue) (all []*queueStats, err error) {
-	if err := l.silent(); err != nil {
+	if err := l.probeError(); err != nil {
 		return nil, err
 	}
 	for _, queue := range queues {
@@ -207,7 +207,7 @@ func (d *examination) examinePartition(st *queueStats, p partitionStats, seen ma
 		}
 		seen[key] = mine
 		if g.AtHome != nil {
-			d.examineLedger(subject, g)
+			d.examineLeases(subject, g)
 			epoch := fmt.Sprintf("%s %d epoch %d", name, g.ID, g.AtHome.Epoch)
 			other, taken := homes[epoch]
 			d.check("one-home", name, !taken || other == st.Host, resultFail,
@@ -229,9 +229,9 @@ func (d *examination) examineLog(at string, p partitionStats) {
 	d.check("applied", at, p.Applied <= p.LogLast, resultFail, "index %d is applied, and the log ends at %d", p.Applied, p.LogLast)
 }
 
-// examineLedger checks what a group's home has handed out. The ledger is read a moment after the counters, and takes up later what
+// examineLeases checks what a group's home has handed out. The ledger is read a moment after the counters, and takes up later what
 // apply has finished, hence the unresolved ones, and the warning.
-func (d *examination) examineLedger(subject string, g groupStats) {
+func (d *examination) examineLeases(subject string, g groupStats) {
 	h := g.AtHome
 	const lowered = "%d messages are leased, but at most %d are allowed: report this as a bug, unless the limit was " +
 		"just lowered"

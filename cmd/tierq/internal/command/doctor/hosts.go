@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -23,7 +23,7 @@ func examineHosts(
 	ctx context.Context, a *cli.App, c *client.Client, d *examination,
 ) (*tierqv1.FleetStatusResponse, error) {
 	status := func() (*tierqv1.FleetStatusResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
+		ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 		defer cancel()
 		return c.FleetStatus(ctx)
 	}
@@ -32,13 +32,13 @@ func examineHosts(
 		return nil, err
 	}
 	answers := askOpenFiles(ctx, a, st)
-	d.mute = map[string]bool{}
+	d.unresponsive = map[string]bool{}
 	for _, h := range st.Hosts {
 		if h.Api != "" && (!h.Alive || h.Stalled() || answers[h.Id].err != nil) {
-			d.mute[h.Api] = true
+			d.unresponsive[h.Api] = true
 		}
 	}
-	if len(d.mute) > 0 { // A host that has just begun to hang is silent by now.
+	if len(d.unresponsive) > 0 { // A host that has just begun to hang is silent by now.
 		if now, err := status(); err == nil {
 			st = now
 		}

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 const (
 	// electionGrace is how long the doctor waits in all for shards that stand still. An election ends sooner.
 	electionGrace = 4 * time.Second
-	// electionLook is how often the doctor looks whether an election has ended.
-	electionLook = 100 * time.Millisecond
+	// electionPollInterval is how often the doctor looks whether an election has ended.
+	electionPollInterval = 100 * time.Millisecond
 )
 
 // grace is that time. It runs while at least one read waits, so a short hand-over leaves time for the next one.
@@ -36,9 +36,9 @@ func (g *grace) begin() (end time.Time, done func()) {
 	}
 }
 
-// patience bounds the reads of a shard that stands still, so that the other shards are examined too. Any goroutine may
+// withGrace bounds the reads of a shard that stands still, so that the other shards are examined too. Any goroutine may
 // call it.
-func (d *examination) patience(ctx context.Context, stalled bool) (context.Context, context.CancelFunc) {
+func (d *examination) withGrace(ctx context.Context, stalled bool) (context.Context, context.CancelFunc) {
 	if !stalled {
 		return context.WithCancel(ctx)
 	}
@@ -53,11 +53,11 @@ func (d *examination) patience(ctx context.Context, stalled bool) (context.Conte
 func afterElection[T any](
 	ctx context.Context, d *examination, last T, elects func(T) bool, read func(context.Context) (T, error),
 ) T {
-	ctx, done := d.patience(ctx, elects(last))
+	ctx, done := d.withGrace(ctx, elects(last))
 	defer done()
 	for elects(last) {
 		select {
-		case <-time.After(electionLook):
+		case <-time.After(electionPollInterval):
 		case <-ctx.Done():
 			return last
 		}

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"cmp"
@@ -21,9 +21,9 @@ type examination struct {
 	// grants are those of the token. The doctor makes no call that they rule out.
 	grants api.Grants
 	doctor.Examination
-	prefix string // goes before each subject: the tenant whose queues are being examined
-	grace  grace
-	mute   map[string]bool // the API addresses that have not answered
+	prefix       string // goes before each subject: the tenant whose queues are being examined
+	grace        grace
+	unresponsive map[string]bool // the API addresses that have not answered
 	// skipCold says that the findings about cold queues have come from a survey.
 	skipCold bool
 }
@@ -130,7 +130,7 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 	ctx, cancel := a.TimeoutContext(ctx)
 	defer cancel()
 	d := &examination{grace: grace{length: min(electionGrace, a.TimeoutOr(time.Minute)/2)}}
-	listeners, done := greetAdmins(ctx, admin)
+	listeners, done := probeAdmins(ctx, admin)
 	defer done()
 	var tenants []string
 	err := a.WithClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
@@ -191,9 +191,4 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 		return cli.CheckFailedf("%d checks failed: see the rows that say fail", n)
 	}
 	return nil
-}
-
-// doctorCommands returns the top-level command doctor.
-func doctorCommands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{doctorCommand(a)}
 }

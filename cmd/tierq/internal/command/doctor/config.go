@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 // examineConfigs takes each host's own warnings from a survey, which also reaches the witnesses. Only an operator
 // gets any.
 func examineConfigs(ctx context.Context, a *cli.App, c *client.Client, d *examination) {
-	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()
 	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{OnlyCold: true})
 	if err != nil && !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) { // Malformed: an older host

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ func examineFleet(ctx context.Context, a *cli.App, c *client.Client, d *examinat
 		return nil, err
 	}
 	examineConfigs(ctx, a, c, d)
-	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(2*queuePatience))
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(2*queueTimeout))
 	defer cancel()
 	if l, err := c.ListHosts(ctx); err == nil {
 		d.Hosts(l)
@@ -27,7 +27,7 @@ func examineFleet(ctx context.Context, a *cli.App, c *client.Client, d *examinat
 		d.Stalled(func() { d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err) })
 	}
 	own := cmp.Or(a.Tenant, st.Tenant)
-	listing, done := d.patience(ctx, !d.CatalogLed(st))
+	listing, done := d.withGrace(ctx, !d.CatalogLed(st))
 	tenants, err := c.ListTenants(listing)
 	done()
 	d.Tenants(tenants)

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -12,11 +12,11 @@ import (
 // partitionReading is what the hosts have told of a partition's replicas. A part that was not read has neither an
 // answer nor an error.
 type partitionReading struct {
-	partition  doctor.Partition
-	standing   *tierqv1.CheckStatusResponse
-	noStanding error
-	digests    *tierqv1.ShardDigestResponse
-	noDigests  error
+	partition   doctor.Partition
+	standing    *tierqv1.CheckStatusResponse
+	standingErr error
+	digests     *tierqv1.ShardDigestResponse
+	digestsErr  error
 }
 
 // readStanding asks what anti-entropy has found in a partition.
@@ -25,22 +25,22 @@ func readStanding(ctx context.Context, c *client.Client, p doctor.Partition) par
 	if code.Is(err, code.Malformed) { // Hosts of an older version run no rounds.
 		err = nil
 	}
-	return partitionReading{partition: p, standing: st, noStanding: err}
+	return partitionReading{partition: p, standing: st, standingErr: err}
 }
 
 func (p *partitionReading) readDigests(ctx context.Context, c *client.Client) {
-	p.digests, p.noDigests = c.ShardDigest(ctx, p.partition.Queue, p.partition.Number)
+	p.digests, p.digestsErr = c.ShardDigest(ctx, p.partition.Queue, p.partition.Number)
 }
 
-// judgeReplicas reports the standings, and compares the replicas as they were read.
-func (d *examination) judgeReplicas(p partitionReading) {
-	if p.noStanding != nil {
-		d.check("standing", p.partition.String(), false, resultWarn, "%v", p.noStanding)
+// checkReplicas reports the standings, and compares the replicas as they were read.
+func (d *examination) checkReplicas(p partitionReading) {
+	if p.standingErr != nil {
+		d.check("standing", p.partition.String(), false, resultWarn, "%v", p.standingErr)
 	} else if p.standing != nil {
 		d.Standing(p.partition, p.standing)
 	}
-	if p.noDigests != nil {
-		d.check("digests", p.partition.Queue, false, resultWarn, "%v", p.noDigests)
+	if p.digestsErr != nil {
+		d.check("digests", p.partition.Queue, false, resultWarn, "%v", p.digestsErr)
 	} else if p.digests != nil {
 		d.Digests(p.partition, p.digests.Replicas, p.standing.GetLast())
 	}

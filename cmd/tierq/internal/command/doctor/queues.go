@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"cmp"
@@ -22,8 +22,8 @@ const (
 	queuesAtOnce = 16
 	// digestsAtOnce is lower, because a digest reads a whole partition.
 	digestsAtOnce = 4
-	// queuePatience bounds the reads of one queue before its digests, unless --timeout is given.
-	queuePatience = 5 * time.Second
+	// queueTimeout bounds the reads of one queue before its digests, unless --timeout is given.
+	queueTimeout = 5 * time.Second
 )
 
 // examinedQueue is a queue as /stats knows it.
@@ -35,8 +35,8 @@ type examinedQueue struct {
 // queueReading is what the hosts have told of a queue.
 type queueReading struct {
 	queue *tierqv1.Queue // nil if it was not even located
-	// unread says why the queue was not described. stalled says that a partition stood still before.
-	unread  error
+	// err says why the queue was not described. stalled says that a partition stood still before.
+	err     error
 	stalled bool
 
 	groups       []*tierqv1.Group
@@ -64,23 +64,23 @@ func examineQueues(
 	for i, r := range readQueues(ctx, a, c, d, names) {
 		name := names[i]
 		groups[name] = r.groups
-		gone := code.Is(r.unread, code.UnknownQueue)
+		gone := code.Is(r.err, code.UnknownQueue)
 		switch {
-		case r.unread == nil || all && gone: // It was deleted after it was listed.
+		case r.err == nil || all && gone: // It was deleted after it was listed.
 		case r.stalled && !gone:
 			d.Stalled(func() {
 				d.check("groups", name, false, resultFail, "not examined, because a partition is stalled")
 			}, r.queue.Partitions...)
 		default:
-			d.check("queues", name, false, resultFail, "not examined: %v", r.unread)
-			unread = cmp.Or(unread, r.unread)
+			d.check("queues", name, false, resultFail, "not examined: %v", r.err)
+			unread = cmp.Or(unread, r.err)
 		}
 		if r.queue != nil && !gone {
-			d.judge(a.Tenant, r)
+			d.checkQueue(a.Tenant, r)
 			found = append(found, examinedQueue{backup.FullName(a.Tenant, name), r.queue.Id})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()
 	d.Loops(a.Tenant, names, func(queue string) []*tierqv1.Group {
 		if !d.grants.Allow(api.RoleConsume, queue) {
@@ -107,7 +107,7 @@ func readQueues(ctx context.Context, a *cli.App, c *client.Client, d *examinatio
 	for _, r := range readings {
 		for i := range r.partitions {
 			// A host waits for a quorum before it reads a digest, and wakes the partition.
-			if p := r.queue.Partitions[i]; (r.unread == nil || r.stalled) && !d.unconfirmed(p) && !p.Cold {
+			if p := r.queue.Partitions[i]; (r.err == nil || r.stalled) && !d.unconfirmed(p) && !p.Cold {
 				digests.Go(func() error {
 					r.partitions[i].readDigests(ctx, c)
 					return nil
@@ -120,17 +120,17 @@ func readQueues(ctx context.Context, a *cli.App, c *client.Client, d *examinatio
 }
 
 func readQueue(ctx context.Context, a *cli.App, c *client.Client, d *examination, name string) (r queueReading) {
-	bounded, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
+	bounded, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()
 	located, err := c.LocateQueue(bounded, name)
 	if err != nil {
-		return queueReading{unread: err}
+		return queueReading{err: err}
 	}
 	r.queue = &tierqv1.Queue{Name: name, Id: located.Id, Partitions: located.Partitions}
 	r.stalled = slices.ContainsFunc(located.Partitions, d.StandsStill)
-	reading, done := d.patience(bounded, r.stalled)
+	reading, done := d.withGrace(bounded, r.stalled)
 	defer done()
-	if r.unread = readDetails(reading, a, c, d, &r); r.unread == nil {
+	if r.err = readDetails(reading, a, c, d, &r); r.err == nil {
 		r.growths, err = c.Growths(bounded, name)
 		r.growthsKnown = err == nil // Hosts of an earlier version do not tell.
 	}
@@ -155,28 +155,28 @@ func readDetails(ctx context.Context, a *cli.App, c *client.Client, d *examinati
 	})
 	r.queue = q
 	r.stalled = r.stalled || slices.ContainsFunc(q.Partitions, d.unconfirmed)
-	ctx, done := d.patience(ctx, r.stalled)
+	ctx, done := d.withGrace(ctx, r.stalled)
 	defer done()
 	if d.grants.Allow(api.RoleConsume, q.Name) {
 		if r.groups, err = c.ListGroups(ctx, q.Name); err != nil {
 			return err
 		}
 	}
-	a.FillDataCopies(ctx, q, d.mute)
+	a.FillDataCopies(ctx, q, d.unresponsive)
 	return nil
 }
 
 // unconfirmed says whether reads of a described partition would wait.
 func (d *examination) unconfirmed(p *tierqv1.Partition) bool { return p.Stale || d.StandsStill(p) }
 
-// judge notes the findings about a queue that was at least located.
-func (d *examination) judge(tenant string, r queueReading) {
+// checkQueue notes the findings about a queue that was at least located.
+func (d *examination) checkQueue(tenant string, r queueReading) {
 	d.Queue(tenant, r.queue, r.groups)
 	if r.growthsKnown {
 		d.Growths(tenant, r.queue.Name, r.growths)
 	}
 	d.NextLoss(tenant, r.queue)
 	for i, p := range r.partitions {
-		d.Stalled(func() { d.judgeReplicas(p) }, r.queue.Partitions[i])
+		d.Stalled(func() { d.checkReplicas(p) }, r.queue.Partitions[i])
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -8,16 +8,16 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// coldOneByOne is how many cold queues the doctor still reads itself.
-const coldOneByOne = 100
+// maxColdRead is how many cold queues the doctor still reads itself.
+const maxColdRead = 100
 
 // examineCold takes the findings about many cold queues from a host's survey, and returns whether it did. Otherwise
 // cold queues are to be read like all others.
 func examineCold(ctx context.Context, a *cli.App, c *client.Client, d *examination) bool {
-	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queuePatience))
+	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()
 	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{AllTenants: d.AllTenants, OnlyCold: true})
-	if err != nil || o.GetQueues().GetCold() <= coldOneByOne {
+	if err != nil || o.GetQueues().GetCold() <= maxColdRead {
 		return false
 	}
 	d.Times(int(o.Queues.Cold), func() { d.check("cold-queues", "", true, "", "") })
