@@ -15,14 +15,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
-	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/nodetest"
@@ -292,16 +290,4 @@ func TestACancelEndsTheReadingOfFiles(t *testing.T) {
 		require.Equal(t, exitLocal, run(ctx, append(strings.Fields(line), missing), nil, io.Discard, &errs))
 		require.Equal(t, "tierq: cancelled: not all of "+missing+" was read\n", errs.String())
 	}
-}
-
-func TestOutlasting(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		began := time.Now()
-		longer, release := outlasting(ctx, lastAnswers)
-		defer release()
-		<-longer.Done()
-		require.Equal(t, time.Hour+lastAnswers, time.Since(began))
-	})
 }

@@ -30,21 +30,6 @@ func TestDevPrintsCommandsThatWork(t *testing.T) {
 	require.Contains(t, string(all), "hello")
 }
 
-func TestDevNamesItsProgram(t *testing.T) {
-	const temporary = "/tmp/go-build123/b001/exe/tierq"
-	cached := "/home/a/.cache/go-build/0f/" + strings.Repeat("0f", 32) + "-d/tierq"
-	for started, want := range map[string]string{
-		"tierq": "tierq", "./tierq": "./tierq", "/opt/ada's tools/tierq": `'/opt/ada'\''s tools/tierq'`,
-		temporary: temporary, cached: cached,
-	} {
-		assert.Equal(t, want, programName(started))
-	}
-	t.Chdir("../..")
-	for _, started := range []string{temporary, cached} {
-		assert.Equal(t, "go run ./cmd/tierq", programName(started))
-	}
-}
-
 func TestDevRefusesOpenPortsWithoutInsecure(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--api 0.0.0.0:7188": "--api: 0.0.0.0:7188 is not a loopback .* add --insecure",

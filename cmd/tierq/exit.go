@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/backup"
 	"github.com/tierq/tierq/internal/systemd"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -45,7 +46,7 @@ func explain(a *cli.App, c *cobra.Command, err error) (line string, exit int) {
 	switch {
 	case errors.As(err, &refused):
 		line = reword(a, c, refused.Code, cli.ErrorLine(refused)) + cli.ErrorContext(err)
-		if isOutage(err) {
+		if backup.IsOutage(err) {
 			return line, exitUnreachable
 		}
 		return line, exitOf(refused)

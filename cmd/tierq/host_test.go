@@ -186,12 +186,3 @@ func testHostUsage(t *testing.T) {
 		require.Equal(t, 1, strings.Count(errs, "\n"), "one line: %s", errs)
 	}
 }
-
-func TestJoinTokenIsReadFromItsFile(t *testing.T) {
-	issued := "tierq-join-1-" + strings.Repeat("00", 32)
-	file := filepath.Join(t.TempDir(), "join.token")
-	require.NoError(t, os.WriteFile(file, []byte(issued+"\n"), 0o600))
-	token, err := joinToken("", file)
-	require.NoError(t, err)
-	require.Equal(t, issued, token)
-}

@@ -7,7 +7,16 @@ import (
 
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/access"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/backup"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/bench"
 	"github.com/tierq/tierq/cmd/tierq/internal/command/doctor"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/fleet"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/group"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/message"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/queue"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/server"
+	"github.com/tierq/tierq/cmd/tierq/internal/command/shard"
 )
 
 // rootCommand builds the tree of all commands for one run. Each command of the first level needs a place in headings.
@@ -25,7 +34,7 @@ func rootCommand(a *cli.App) *cobra.Command {
 			a.Started = true
 			if c.Parent() == c.Root() && slices.Contains(hostCommands, c.Name()) {
 				a.BufferOutput()
-				c.SetContext(untilHangup(c.Context(), a))
+				c.SetContext(server.UntilHangup(c.Context(), a))
 			}
 			return checkFlags(a, c, a.Args)
 		},
@@ -35,16 +44,16 @@ func rootCommand(a *cli.App) *cobra.Command {
 	root.SetFlagErrorFunc(cmdline.ExplainFlagError)
 	a.RegisterFlags(root.PersistentFlags())
 	root.AddCommand(slices.Concat(
-		serverCommands(a),
-		queueCommands(a),
-		groupCommands(a),
-		messageCommands(a),
-		accessCommands(a),
-		fleetCommands(a, hostJoin(a)),
-		shardCommands(a),
-		backupCommands(a),
+		server.Commands(a),
+		queue.Commands(a),
+		group.Commands(a),
+		message.Commands(a),
+		access.Commands(a),
+		fleet.Commands(a, server.JoinCommand(a)),
+		shard.Commands(a),
+		backup.Commands(a),
 		doctor.Commands(a),
-		benchCommands(a),
+		bench.Commands(a),
 	)...)
 	for _, command := range commands {
 		root.AddCommand(command(a))

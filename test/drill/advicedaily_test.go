@@ -176,7 +176,7 @@ func adviseOnOtherOptions(a *advising) {
 		a.refusal(asTenant("tierq group create $Q '$default' "+flags), "GroupRefusal: group configure",
 			"$Q group $GROUP config")
 	}
-	a.refusal("tierq queue configure $T/dead --partitions 2", "queue_layout.go check: queue grow", "$T/dead partitions")
+	a.refusal("tierq queue configure $T/dead --partitions 2", "layout_flags.go check: queue grow", "$T/dead partitions")
 }
 
 func adviseOnDelays(a *advising) {
@@ -205,9 +205,9 @@ func adviseOnHolds(a *advising) {
 	}
 	explain := asTenant("tierq group explain $Q workers")
 	require.Contains(a.t, a.looks(a.do(explain), "holdsAdvice: group holds"), "it's$HOME")
-	a.looks(a.do("tierq message retry $Q --group workers --all"), "noteHolds: group holds")
+	a.looks(a.do("tierq message retry $Q --group workers --all"), "NoteHolds: group holds")
 	a.mends(a.do(explain+" 1"), "liftAdvice: group lift")
-	a.mends(a.do("tierq message retry $Q --group workers --key b"), "noteHolds: group lift")
+	a.mends(a.do("tierq message retry $Q --group workers --key b"), "NoteHolds: group lift")
 	require.NotRegexp(a.t, "HOME|key +b ", a.do("tierq group holds $Q workers"))
 }
 
@@ -236,14 +236,14 @@ func adviseOnMovedLetters(a *advising) {
 	require.Contains(a.t, a.looks(listed, "noteMoved: dead list"), "moved")
 	for act, advised := range map[string]string{"retry": "redrive", "remove": "purge"} {
 		missed := a.do("tierq message " + act + " $Q --group mover --state dead --dry-run")
-		require.Regexp(a.t, `MATCHED\s+1\s`, a.looks(missed, "movedAdvice: dead "+advised))
+		require.Regexp(a.t, `MATCHED\s+1\s`, a.looks(missed, "DeadLetterAdvice: dead "+advised))
 	}
 	a.do("tierq send $Q acked; tierq receive $Q --group mover --wait 20s --ack")
 	require.Contains(a.t, a.looks(a.do("tierq group explain $Q mover 5"), "orMoved: dead list"), "moved")
 	a.do("tierq queue configure $Q --max-messages 1")
 	waits := a.fails("tierq dead redrive $Q --group mover --all --timeout 1s")
-	require.Contains(a.t, a.do(a.advice(waits, "follow: dead cancel")), "cancelled")
-	require.Contains(a.t, a.fails(a.advice(waits, "follow: dead status")), "stopped before it finished")
+	require.Contains(a.t, a.do(a.advice(waits, "followRedrive: dead cancel")), "cancelled")
+	require.Contains(a.t, a.fails(a.advice(waits, "followRedrive: dead status")), "stopped before it finished")
 }
 
 func adviseOnQuotas(a *advising) {
@@ -351,7 +351,7 @@ func adviseOnTyping(a *advising) {
 		{"tierq dead status $Q x", "withRedrives: dead status"},
 		{"tierq delayed cancel $Q 1 --due x", "delayedArgs: delayed list"},
 		{"tierq group move $Q '$default' x", "groupMove: status"},
-		{"tierq host drain x", "hostID: host list"},
+		{"tierq host drain x", "ParseHostID: host list"},
 		{"tierq host drain 9", "unknownHost: host list"},
 		{asTenant("tierq group move $Q '$default' 3"), "ReplicaOn: queue describe"},
 		{"tierq group move $Q '$default' 9", "table.go table: host list"},

@@ -143,7 +143,7 @@ func adviseOnUnfinishedMoves(a *advising) {
 	rebalances("rebalanceCommand: rebalance", func() string {
 		return a.holds("tierq rebalance", "Rebalance", 3).cancel().failure()
 	})
-	rebalances("host.go rebalance: rebalance", func() string {
+	rebalances("rebalance.go rebalance: rebalance", func() string {
 		return a.holds("tierq rebalance --timeout 5s", "Rebalance", 3).failure()
 	})
 }
@@ -191,7 +191,7 @@ func adviseOnCutPorts(a *advising) {
 	raft.cut.Store(true)
 	f.Witness().Kill()
 	refusal := a.until("tierq group create $Q late --timeout 2s", "Raft links are cut")
-	require.Contains(a.t, a.looks(refusal, "withTrouble: doctor"), "raft port")
+	require.Contains(a.t, a.looks(refusal, "withUnhealthyHosts: doctor"), "raft port")
 	raft.mend()
 	f.Witness().Restart()
 	a.cured("(hosts|ports|leader|quorum)")

@@ -130,7 +130,7 @@ func adviseOnManyLeases(a *advising) {
 	a.do("tierq queue create $Q; tierq group create $Q workers; seq 1001 | tierq send $Q --lines")
 	a.take(a.own(), "orders", "workers", 1001)
 	note, _ := a.try("tierq group consumers $Q workers --messages | tail -1")
-	require.Contains(a.t, a.looks(strings.ReplaceAll(note, "ADDRESS", "1001"), "printHeld: group explain"), "leased")
+	require.Contains(a.t, a.looks(strings.ReplaceAll(note, "ADDRESS", "1001"), "printLeased: group explain"), "leased")
 	a.set("QUEUE", a.vars["Q"])
 	runbook := advised.RunbookSentences(a.t)
 	a.looks(runbook["RB-1"], "RB-1: shard watch")

@@ -12,8 +12,8 @@ func adviseOnAMissingTrail(a *advising) {
 	f.StartAll()
 	a.start(f)
 	refusal := a.fails("tierq trail --queue $Q")
-	a.mends(refusal, "trailEnd: tenant create", "tenant ops")
-	a.mends(refusal, "trailEnd: queue create", "ops/trail")
+	a.mends(refusal, "auditLogEnd: tenant create", "tenant ops")
+	a.mends(refusal, "auditLogEnd: queue create", "ops/trail")
 	a.do("tierq queue purge $Q --all")
 	a.until("tierq trail --queue $Q", `PurgeQueue +shop +orders +done`)
 }

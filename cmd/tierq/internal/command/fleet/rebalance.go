@@ -1,0 +1,91 @@
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func rebalanceCommand(a *cli.App) *cobra.Command {
+	var dryRun, noWait bool
+	c := &cobra.Command{
+		Use:   "rebalance",
+		Short: "spread replicas and leaders evenly over the hosts",
+		Long: "Move replicas from the hosts with the most to the hosts with the fewest, and then spread the\n" +
+			"leaders. The replicas of a partition stay in different failure domains.\n\n" +
+			"Only a few moves run at once, and the command starts the next ones as they finish. If the command\n" +
+			"ends early, the started moves still finish; run the command again for the rest.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
+				plan, err := c.Rebalance(ctx, true)
+				if err != nil {
+					return cli.OnCancel(err, "no move was started")
+				}
+				if err := a.Print(rebalanceTable(plan)); err != nil || dryRun {
+					return err
+				}
+				return cli.OnCancel(rebalance(ctx, a, c, noWait),
+					"the started moves continue in the fleet: run `tierq rebalance` again for the rest")
+			})
+		},
+	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the planned moves, and change nothing")
+	c.Flags().BoolVar(&noWait, "no-wait", false, "start as many moves as can run at once, and do not wait for them")
+	return c
+}
+
+func rebalanceTable(p *tierqv1.RebalanceResponse) *cli.Table {
+	t := cli.NewTable("MOVES", "QUEUE", "PARTITION", "SHARD", "FROM", "TO", "TENANT")
+	for _, m := range p.Moves {
+		t.AddRow("replica", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
+	}
+	for _, m := range p.Leaders {
+		t.AddRow("leader", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
+	}
+	return t
+}
+
+// rebalance begins moves until none is left, then moves the leaders.
+func rebalance(ctx context.Context, a *cli.App, c *client.Client, noWait bool) error {
+	said := ""
+	const goOn = ": run `tierq rebalance` again to continue"
+	for {
+		plan, err := c.Rebalance(ctx, false)
+		if err != nil {
+			if said != "" && !cli.IsCancelled(ctx) { // A cancel has its own words.
+				a.Note(said + goOn)
+			}
+			return err
+		}
+		if text := fmt.Sprintf("%d replicas are moving, %d are left to move", plan.UnderWay, len(plan.Moves)-int(plan.Started)); text != said {
+			said = text
+			fmt.Fprintln(a.Err, text)
+		}
+		switch {
+		case noWait:
+			return nil
+		case plan.UnderWay == 0:
+			return moveLeaders(ctx, c, plan.Leaders)
+		}
+		select {
+		case <-ctx.Done():
+			return cli.CheckFailed(said + goOn)
+		case <-time.After(cli.PollInterval):
+		}
+	}
+}
+
+func moveLeaders(ctx context.Context, c *client.Client, moves []*tierqv1.LeaderMove) error {
+	for _, m := range moves {
+		if err := c.MoveLeader(ctx, m.Shard, m.ToHost); err != nil {
+			return fmt.Errorf("leader of queue %s to host %d: %w", m.Queue, m.ToHost, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,196 @@
+package message
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/bulk"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/cmd/tierq/internal/cmdline"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+func messageCommand(a *cli.App) *cobra.Command {
+	return cmdline.Parent("message", "retry, remove, dead-letter or recover selected messages of a group",
+		bulkCommand(a, tierqv1.Act_ACT_RETRY, "retry", "retry messages now, without waiting for their backoff",
+			"This does not count as an attempt. A selected dead letter is redriven.\n"+
+				"A hold on the key or the group stays, and is reported."),
+		bulkCommand(a, tierqv1.Act_ACT_REMOVE, "remove", "remove messages from one group permanently",
+			"Other groups keep the messages."),
+		bulkCommand(a, tierqv1.Act_ACT_BURY, "bury", "move messages to the group's dead letters",
+			"A redrive brings them back."),
+		recoverCommand(a))
+}
+
+func recoverCommand(a *cli.App) *cobra.Command {
+	c := bulkCommand(a, tierqv1.Act_ACT_RECOVER, "recover",
+		"deliver messages that matched no filter when they were published", "")
+	c.Long = "Deliver messages that matched no group's filter when they were published, if this group's filter\n" +
+		"matches them now. The messages get new addresses, and keep their order. Other groups whose filters\n" +
+		"match also get them. The command is safe to repeat.\n\n" +
+		"Select messages with --all, with filter flags, or by address, each as ADDRESS or PARTITION:ADDRESS."
+	c.Flag("all").Usage = "select all unmatched messages that the group's filter now matches"
+	for _, name := range []string{"take-held", "state", "reason", "consumer"} {
+		c.Flag(name).Hidden = true
+	}
+	return c
+}
+
+func bulkCommand(a *cli.App, act tierqv1.Act, verb, short, more string) *cobra.Command {
+	req := &tierqv1.ActOnMessagesRequest{Act: act}
+	var which queryFlags
+	var in cli.PartitionFlag
+	var all bool
+	c := &cobra.Command{
+		Use:   verb + " QUEUE [ADDRESS...]",
+		Short: short,
+		Long: strings.ToUpper(short[:1]) + short[1:] + ". " + more + " The command is safe to repeat.\n\nSelect " +
+			"messages with --all, with the filter flags of `tierq browse`, or by address, each as\nADDRESS or " +
+			"PARTITION:ADDRESS. The flags select dead letters only with --state dead.\n\nA message that is leased to " +
+			"a consumer is skipped and reported, unless you give --take-held.\nThe column LEASED counts the skipped " +
+			"messages; a pipe and --json call that column HELD.",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			req.Queue, req.Partition = args[0], in.Number
+			req.Query, err = which.query(cmd)
+			switch err = cmp.Or(cli.CheckQueueAndGroup(req.Queue, req.Group), err); {
+			case err != nil:
+				return err
+			case len(args) > 1 && (all || req.Query != nil):
+				return cli.Usagef("addresses cannot be combined with --all or with flags that select messages")
+			case len(args) == 1 && !all && req.Query == nil:
+				return cli.Usagef("name addresses, select messages with flags such as --key, or give --all")
+			}
+			calls, err := bulkRequests(req, args[1:])
+			if err != nil {
+				return err
+			}
+			return runBulk(cmd.Context(), a, calls)
+		},
+	}
+	fs := c.Flags()
+	fs.StringVar(&req.Group, "group", "", "consumer group (default: the queue's default group)")
+	fs.BoolVar(&all, "all", false, "select all messages of the group, except dead letters")
+	fs.BoolVar(&req.DryRun, "dry-run", false, "count the matching messages, and change nothing")
+	fs.BoolVar(&req.TakeHeld, "take-held", false,
+		"include messages that are leased to consumers; their receipts become invalid")
+	if act == tierqv1.Act_ACT_BURY {
+		fs.StringVar(&req.Reason, "why", "", "reason to record on the dead letters (default \"buried by an operator\")")
+	}
+	in.Register(c, "all; an address needs a partition if the queue has several")
+	which.add(c)
+	return c
+}
+
+// bulkRequests divides an act on addresses into requests of one partition each.
+func bulkRequests(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierqv1.ActOnMessagesRequest, _ error) {
+	if len(words) == 0 {
+		req.Query = cmp.Or(req.Query, &tierqv1.MessageQuery{})
+		return append(calls, req), nil
+	}
+	const unnamed = -1
+	byPartition := map[int64][]uint64{}
+	for _, word := range words {
+		partition, address, err := int64(unnamed), uint64(0), error(nil)
+		if req.Partition != nil {
+			partition = int64(*req.Partition)
+		}
+		if at := new(cli.Cursor); at.Set(word) == nil && at.DueMs == 0 && (req.Partition == nil ||
+			*req.Partition == at.Partition) {
+			partition, address = int64(at.Partition), at.Address
+		} else {
+			address, err = strconv.ParseUint(word, 10, 64)
+		}
+		if err != nil || address == 0 {
+			return nil, cli.Usagef("address %.80q: must be a number from 1, or PARTITION:ADDRESS without --partition",
+				word)
+		}
+		byPartition[partition] = append(byPartition[partition], address)
+	}
+	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
+		named := slices.Compact(slices.Sorted(slices.Values(byPartition[p])))
+		for part := range slices.Chunk(named, cli.MaxPage) {
+			one := proto.CloneOf(req)
+			if len(named) > cli.MaxPage {
+				one.ToAddress = named[len(named)-1] // keeps the keys closed between the calls
+			}
+			if one.Addresses = part; p != unnamed {
+				one.Partition = new(uint32(p))
+			}
+			calls = append(calls, one)
+		}
+	}
+	return calls, nil
+}
+
+// runBulk makes the calls, and prints the sums.
+func runBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest) error {
+	first := calls[0]
+	sum, err := bulk.Run(ctx, a, calls)
+	if err != nil && sum.Matched == 0 {
+		return err
+	}
+	if err == nil {
+		defer noteMovedAfterBulk(ctx, a, calls, sum.Matched)
+	}
+	t := cli.NewTable("MATCHED", "CHANGED", "HELD")
+	t.Terminal = &cli.TerminalView{Headers: map[string]string{"HELD": "LEASED"}}
+	if first.DryRun {
+		t.Columns[1] = "WOULD_CHANGE"
+	}
+	t.AddRow(sum.Matched, sum.Changed, sum.Held)
+	if len(sum.Holds) > 0 {
+		t.AddJSONField("on_hold", true)
+		defer bulk.NoteHolds(a, first, sum.Holds)
+	}
+	left := reportLeased(t, sum)
+	if printErr := a.PrintOne(t); err != nil {
+		a.Note("the command did not finish: repeat it")
+		return errors.Join(printErr, err)
+	} else if printErr != nil || left == nil {
+		return printErr
+	}
+	if first.DryRun || first.Act == tierqv1.Act_ACT_RETRY { // A held message is being tried already.
+		a.Note(left.Error())
+		return nil
+	}
+	return left
+}
+
+// maxLeasedListed is how many held messages a person is told of.
+const maxLeasedListed = 5
+
+// reportLeased adds the held messages to the JSON of a table, and returns the sentence about them.
+func reportLeased(t *cli.Table, sum *tierqv1.ActOnMessagesResponse) error {
+	if sum.Held == 0 {
+		return nil
+	}
+	type held struct {
+		Partition uint32 `json:"partition"`
+		Address   uint64 `json:"address"`
+		Consumer  string `json:"consumer"`
+	}
+	var list []held
+	var names []string
+	for i, m := range sum.HeldMessages {
+		if list = append(list, held{m.Partition, m.Address, m.Consumer}); i < maxLeasedListed {
+			holder := "a consumer without a name"
+			if m.Consumer != "" {
+				holder = strconv.Quote(m.Consumer)
+			}
+			names = append(names, fmt.Sprintf("%d:%d is leased to %s", m.Partition, m.Address, holder))
+		}
+	}
+	if t.AddJSONField("held_messages", list); sum.Held > maxLeasedListed {
+		names = append(names, fmt.Sprintf("and %d more are leased", sum.Held-maxLeasedListed))
+	}
+	return cli.CheckFailed(strings.Join(names, ", ") + ": --take-held includes leased messages")
+}

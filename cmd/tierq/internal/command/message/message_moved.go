@@ -1,0 +1,78 @@
+package message
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/bulk"
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// A search, an act and an explanation see one queue. The notes here point to the letters that have left it.
+
+func asksForDead(q *tierqv1.MessageQuery) bool {
+	return slices.Contains(q.GetStates(), tierqv1.MessageState_MESSAGE_STATE_DEAD)
+}
+
+// withNoteClient runs the calls of a note, whose failure leaves the command's result as it is.
+func withNoteClient(ctx context.Context, a *cli.App, note func(context.Context, *client.Client)) {
+	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
+	defer cancel()
+	_ = a.WithFailFastClient(ctx, func(ctx context.Context, c *client.Client) error {
+		note(ctx, c)
+		return nil
+	})
+}
+
+func noteMovedAfterSearch(ctx context.Context, a *cli.App, req *tierqv1.FindMessagesRequest) {
+	if !asksForDead(req.Query) {
+		return
+	}
+	withNoteClient(ctx, a, func(ctx context.Context, c *client.Client) {
+		noteMoved(ctx, a, c, &deadFilter{}, &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group,
+			Letters: &tierqv1.LetterSelection{Partition: req.Partition, ReasonPrefix: req.Query.ReasonPrefix}})
+	})
+}
+
+// noteMovedAfterBulk follows an act that has matched so many messages.
+func noteMovedAfterBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest, matched uint64) {
+	named := 0
+	for _, req := range calls {
+		named += len(req.Addresses)
+	}
+	takesLetters := calls[0].Act == tierqv1.Act_ACT_RETRY || calls[0].Act == tierqv1.Act_ACT_REMOVE
+	if !takesLetters || !asksForDead(calls[0].Query) && matched >= uint64(named) {
+		return
+	}
+	withNoteClient(ctx, a, func(ctx context.Context, c *client.Client) {
+		for _, req := range calls {
+			noteMovedForRequest(ctx, a, c, req)
+		}
+	})
+}
+
+// noteMovedForRequest advises a command that takes no more letters than the act has asked for. If the commands for dead
+// letters lack one of its conditions, that is the list.
+func noteMovedForRequest(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ActOnMessagesRequest) {
+	q := cmp.Or(req.Query, &tierqv1.MessageQuery{})
+	list := &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group, Count: true,
+		Letters: &tierqv1.LetterSelection{
+			Partition: req.Partition, Addresses: req.Addresses, ReasonPrefix: q.ReasonPrefix}}
+	if proto.Equal(q, &tierqv1.MessageQuery{States: q.States, ReasonPrefix: q.ReasonPrefix}) {
+		res, err := c.ListMovedLetters(ctx, list)
+		if res.GetMatched() > 0 {
+			a.Note(fmt.Sprintf("this leaves out the dead letters that have moved to the dead-letter queue %s: %s",
+				res.DeadLetterQueue, bulk.DeadLetterAdvice(req)))
+		}
+		if err == nil && (res.Matched > 0 || res.NextAddress == 0) {
+			return
+		}
+	}
+	noteMoved(ctx, a, c, &deadFilter{}, list)
+}

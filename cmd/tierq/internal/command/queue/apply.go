@@ -1,0 +1,217 @@
+package queue
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/cli"
+	"github.com/tierq/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/escape"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func applyCommand(a *cli.App) *cobra.Command {
+	var path string
+	var dryRun bool
+	c := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "create or update the tenants, queues and groups that a YAML file defines",
+		Long: "Create or update the tenants, queues, groups and schedules that a YAML file defines\n" +
+			"(docs/use/create.md), and show the changes. An option that the file leaves out keeps its value. The\n" +
+			"command checks the whole file before the first change, and never deletes anything. `tierq export`\n" +
+			"writes such a file.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			limitHeap(a)
+			file, err := readDefinitions(cmd.Context(), a, path)
+			if err != nil {
+				return err
+			}
+			err = withDefinitions(cmd.Context(), a, func(ctx context.Context, fleet definitions.Fleet) error {
+				return apply(ctx, a, fleet, file, dryRun)
+			})
+			if summary, refused := listProblems(a, path, err); refused {
+				return cli.CheckFailed(summary)
+			}
+			return err
+		},
+	}
+	c.Flags().StringVarP(&path, "file", "f", "", "YAML `FILE` of definitions; - is standard input")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the changes, but do not apply them")
+	return c
+}
+
+// applyHeapBytes leaves room for the program's code within 256 MiB. The bounds of package yamlfile keep the live heap
+// near this size, but Go would let as much garbage pile up.
+const applyHeapBytes = 180 << 20
+
+func limitHeap(a *cli.App) {
+	if a.OwnsProcess && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(applyHeapBytes)
+	}
+}
+
+func readDefinitions(ctx context.Context, a *cli.App, path string) (*definitions.File, error) {
+	var raw []byte
+	var err error
+	switch path {
+	case "":
+		return nil, cli.Usagef("give -f FILE, or -f - for standard input")
+	case "-":
+		raw, err = definitions.Format.Read(cli.ContextReader(ctx, a.In))
+	default:
+		raw, err = definitions.Format.ReadFile(path)
+	}
+	if cli.IsCancelled(ctx) {
+		return nil, cli.Cancelled("nothing was changed")
+	}
+	if err != nil {
+		return nil, cli.Usagef("--file: %v", err)
+	}
+	file, err := definitions.Parse(raw)
+	if summary, refused := listProblems(a, path, err); refused {
+		return nil, cli.Usagef("%s", summary)
+	}
+	return file, err
+}
+
+// listProblems prints each problem of a file that err refuses, and returns the line to end with.
+func listProblems(a *cli.App, path string, err error) (summary string, refused bool) {
+	problems, refused := errors.AsType[definitions.Problems](err)
+	if !refused {
+		return "", false
+	}
+	if path == "-" {
+		path = "standard input"
+	}
+	for line := range strings.Lines(problems.Error()) {
+		a.Note(path + ": " + line)
+	}
+	return fmt.Sprintf("%s is not applied because of %d problem(s)", path, len(problems)), true
+}
+
+// withDefinitions runs f with clients that give up as soon as no address answers. Only --timeout bounds the whole.
+func withDefinitions(ctx context.Context, a *cli.App, f func(context.Context, definitions.Fleet) error) error {
+	o, err := a.ClientOptions()
+	if err != nil {
+		return err
+	}
+	o.FailFast, o.CallTimeout = true, a.TimeoutOr(time.Minute)
+	ctx, cancel := a.TimeoutContext(ctx)
+	var clients []*client.Client
+	defer func() {
+		cancel()
+		for _, c := range clients {
+			_ = c.Close(ctx) // Every call has been answered.
+		}
+	}()
+	open := func(tenant string) (*client.Client, error) {
+		o.Tenant = tenant
+		c, err := client.New(o)
+		if err == nil {
+			clients = append(clients, c)
+		}
+		return c, err
+	}
+	await := func(ctx context.Context, c *client.Client, q *tierqv1.Queue, partitions uint32) error {
+		ctx, cancel := context.WithTimeout(ctx, o.CallTimeout)
+		defer cancel()
+		_, err := awaitGrowth(ctx, a, c, q, partitions)
+		return err
+	}
+	return f(ctx, definitions.Fleet{Client: open, Tenant: a.Tenant, AwaitGrowth: await, Note: a.Note})
+}
+
+// applied is what `apply` prints. After a failure it has the changes that were made.
+type applied struct {
+	DryRun    bool
+	Changes   []definitions.Change
+	Unchanged int
+}
+
+// writeJSON encodes one change at a time, because the text of a large plan would not fit beside the plan.
+func (r applied) writeJSON(to io.Writer) error {
+	w := bufio.NewWriter(to)
+	fmt.Fprintf(w, `{"dry_run":%t,"changes":[`, r.DryRun)
+	for i, c := range r.Changes {
+		text, err := json.Marshal(c)
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			w.WriteByte(',')
+		}
+		w.Write(escape.JSON(text))
+	}
+	fmt.Fprintf(w, `],"unchanged":%d}`+"\n", r.Unchanged)
+	return w.Flush() // reports the first error of any write
+}
+
+func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
+	plan, err := definitions.NewPlan(ctx, fleet, file)
+	if err != nil {
+		return cli.OnCancel(err, "nothing was changed")
+	}
+	for _, note := range plan.Notes {
+		a.Note(note)
+	}
+	result := applied{DryRun: dryRun, Unchanged: plan.Unchanged}
+	done := func(c definitions.Change) {
+		if result.Changes = append(result.Changes, c); !a.JSON {
+			fmt.Fprint(cli.PlainWriter(a.Out), changeText(c))
+		}
+	}
+	if dryRun {
+		result.Changes = plan.Changes[:0] // Each change lands on itself, so a large plan is not held twice.
+		for _, c := range plan.Changes {
+			if !c.Interim {
+				done(c)
+			}
+		}
+	} else if err = definitions.Apply(ctx, fleet, file, plan, done); err != nil && len(result.Changes) > 0 {
+		a.Note(fmt.Sprintf("%d of %d changes were applied: repeat the command to apply the rest",
+			len(result.Changes), plan.Len()))
+	}
+	if a.JSON {
+		return cmp.Or(err, result.writeJSON(a.Out))
+	}
+	if err == nil {
+		_, err = fmt.Fprintln(a.Out, result.summary())
+	}
+	return err
+}
+
+func changeText(c definitions.Change) string {
+	text := c.Action + " " + c.Subject() + "\n"
+	for _, d := range c.Options {
+		from := ""
+		if d.Old != nil {
+			from = cmp.Or(*d.Old, `""`) + " → "
+		}
+		text += fmt.Sprintf("  %s: %s%s\n", d.Option, from, cmp.Or(d.New, `""`))
+	}
+	return text
+}
+
+func (r applied) summary() string {
+	count := map[string]int{}
+	for _, c := range r.Changes {
+		count[c.Action]++
+	}
+	format := "%d created, %d changed, %d unchanged"
+	if r.DryRun {
+		format = "dry run: %d to create, %d to change, %d unchanged"
+	}
+	return fmt.Sprintf(format, count[definitions.Create], count[definitions.Update], r.Unchanged)
+}

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "os"
-
-// syncData makes f durable, as the log does: by F_FULLFSYNC on macOS.
-func syncData(f *os.File) error { return f.Sync() }
