@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierq/tierq/node/notation"
+	"github.com/tierq/tierq/internal/textfile"
 	"github.com/tierq/tierq/queue/certs"
 )
 
@@ -86,17 +86,17 @@ func (s Settings) OpenTLS(n Names) (*certs.Store, error) {
 }
 
 // ReadToken returns the first token, or "" if none is set. The file may be a pipe, so call it once. The error for a
-// file without a token wraps notation.ErrNoToken, and deserves only a warning, because a fleet may require no token.
+// file without a token wraps textfile.ErrNoToken, and deserves only a warning, because a fleet may require no token.
 func (s Settings) ReadToken(n Names) (string, error) {
 	if s.TokenFile != "" {
-		token, err := notation.ReadToken(s.TokenFile)
+		token, err := textfile.ReadToken(s.TokenFile)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", n.TokenFile, err)
 		}
 		return token, nil
 	}
-	token, err := notation.Token([]byte(s.Token))
-	if err != nil && !errors.Is(err, notation.ErrNoToken) {
+	token, err := textfile.Token([]byte(s.Token))
+	if err != nil && !errors.Is(err, textfile.ErrNoToken) {
 		return "", fmt.Errorf("TIERQ_TOKEN %w", err)
 	}
 	return token, nil
@@ -108,5 +108,5 @@ func (s Settings) Renewal(first string) func(context.Context) (string, error) {
 	if info, err := os.Stat(s.TokenFile); first == "" || err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	return func(context.Context) (string, error) { return notation.ReadToken(s.TokenFile) }
+	return func(context.Context) (string, error) { return textfile.ReadToken(s.TokenFile) }
 }

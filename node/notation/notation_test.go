@@ -1,11 +1,8 @@
 package notation
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/text/encoding/unicode"
 )
 
 const day = 24 * time.Hour
@@ -129,69 +125,16 @@ func FuzzTime(f *testing.F) {
 	})
 }
 
-func utf16(t testing.TB, order unicode.Endianness, text string) string {
-	raw, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(text)
+// The rules are tested in internal/textfile. This test checks that the released names reach them.
+func TestTextFilesAndTokens(t *testing.T) {
+	const raw = "\xef\xbb\xbftq_00\n"
+	text, err := Text([]byte(raw))
 	require.NoError(t, err)
-	return raw
-}
-
-func TestText(t *testing.T) {
-	const text = "grüß 🙂\r\n"
-	cases := map[string]string{
-		"": "", text: text, markUTF8 + text: text, "\xef\xbb": "\xef\xbb", "\xff\x00\x80": "\xff\x00\x80", markUTF16LE: "",
-		utf16(t, unicode.LittleEndian, text): text, utf16(t, unicode.BigEndian, text): text,
-	}
-	whole := func(raw string) (string, error) { return Text([]byte(raw)) }
-	accepts(t, whole, cases)
-	accepts(t, func(raw string) (string, error) {
-		got, err := io.ReadAll(NewTextReader(iotest.OneByteReader(strings.NewReader(raw))))
-		return string(got), err
-	}, cases)
-	refuses(t, whole, map[string]string{markUTF32LE + "a\x00\x00\x00": "UTF-32", markUTF16LE + "a\x00b": "middle"})
-}
-
-func TestTextReaderPassesAShortLineOnWhileThePipeIsOpen(t *testing.T) {
-	for raw, want := range map[string]string{"\n": "\n", "a\n": "a\n", utf16(t, unicode.LittleEndian, "\n"): "\n"} {
-		r, w := io.Pipe()
-		go io.WriteString(w, raw)
-		line, err := bufio.NewReader(NewTextReader(r)).ReadString('\n')
-		require.NoError(t, err)
-		require.Equal(t, want, line)
-		require.NoError(t, r.Close())
-	}
-}
-
-func TestTokenFiles(t *testing.T) {
-	const secret = "tq_5ec2e7"
-	path := filepath.Join(t.TempDir(), "token")
-	read := func(raw string) (string, error) {
-		require.NoError(t, os.WriteFile(path, []byte(raw), 0o600))
-		token, err := ReadToken(path)
-		if err != nil {
-			require.ErrorContains(t, err, path)
-			require.NotContains(t, err.Error(), secret)
-		}
-		return token, err
-	}
-	for _, raw := range []string{
-		secret, "\n  " + secret + " \r\n\r\n", markUTF8 + secret, "# für CI\r" + secret + " # until May\n",
-		utf16(t, unicode.LittleEndian, secret+"\r\n"), utf16(t, unicode.BigEndian, "# CI\r\n"+secret),
-	} {
-		accepts(t, read, map[string]string{raw: secret})
-	}
-	refuses(t, read, map[string]string{
-		"": "holds no token", "# " + secret: "holds no token", secret + "\r\n" + secret: "second word in line 2",
-		"Bearer " + secret: "second word", utf16(t, unicode.LittleEndian, secret)[2:]: "as UTF-8",
-		secret + "\u200b": "character in line 1", strings.Repeat("x", maxTokenFileBytes+1): "larger than 64KiB",
-	})
-}
-
-func FuzzToken(f *testing.F) {
-	f.Add([]byte("# a\r\ntq_00\n"))
-	f.Add([]byte(utf16(f, unicode.LittleEndian, "tq_00\r\n")))
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		if token, err := Token(raw); err == nil {
-			require.Regexp(t, `^[!-~]+$`, token)
-		}
-	})
+	require.Equal(t, "tq_00\n", text)
+	require.NoError(t, iotest.TestReader(NewTextReader(strings.NewReader(raw)), []byte(text)))
+	token, err := Token([]byte(raw))
+	require.NoError(t, err)
+	require.Equal(t, "tq_00", token)
+	_, err = ReadToken(os.DevNull)
+	require.ErrorIs(t, err, ErrNoToken)
 }

@@ -6,7 +6,7 @@ import (
 	"log"
 
 	"github.com/tierq/tierq/internal/connection"
-	"github.com/tierq/tierq/node/notation"
+	"github.com/tierq/tierq/internal/textfile"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -42,7 +42,7 @@ func OptionsFromEnv() (Options, error) {
 	if err = o.checkAddrs(); err != nil {
 		return Options{}, invalidOptions(fmt.Errorf("%s: %w", names.Addr, err))
 	}
-	if o.Token, err = s.ReadToken(names); errors.Is(err, notation.ErrNoToken) {
+	if o.Token, err = s.ReadToken(names); errors.Is(err, textfile.ErrNoToken) {
 		log.Printf("tierq: warning: %v", err)
 	} else if err != nil {
 		return Options{}, invalidOptions(err)

@@ -1,4 +1,4 @@
-package notation
+package textfile
 
 import (
 	"errors"
@@ -14,16 +14,16 @@ const maxTokenFileBytes = 64 << 10
 // ErrNoToken is the error for a text that has only blank lines and comments.
 var ErrNoToken = errors.New("holds no token")
 
-// Token returns the one token in the content of a file. It decodes as Text does, and skips blank lines, spaces around
+// Token returns the one token in the content of a file. It calls Decode, and then skips blank lines, spaces around
 // the token, and comments, which begin with "#" at the start of a line or after a space. A token is one word of
 // printable ASCII; whether a fleet knows it is not checked.
 //
 // An error never repeats the content, and reads well after the name of the file.
 func Token(raw []byte) (string, error) {
 	if len(raw) > maxTokenFileBytes {
-		return "", fmt.Errorf("is larger than %s, so it is not a token file", FormatSize(maxTokenFileBytes))
+		return "", fmt.Errorf("is larger than %dKiB, so it is not a token file", maxTokenFileBytes>>10)
 	}
-	text, err := Text(raw)
+	text, err := Decode(raw)
 	if err != nil {
 		return "", fmt.Errorf("cannot be read: %w", err)
 	}

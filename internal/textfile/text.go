@@ -1,4 +1,8 @@
-package notation
+// Package textfile decodes text files as editors and shells save them, and reads the token in such a file.
+//
+// The Go client and the hosts both need it, so it imports nothing else of TierQ. node/notation publishes its functions,
+// and docs/reference/notation.md describes the rules.
+package textfile
 
 import (
 	"bufio"
@@ -20,16 +24,16 @@ const (
 	markUTF32BE = "\x00\x00\xfe\xff"
 )
 
-// Text returns the content of a text file without its byte order mark. UTF-16 with a mark is converted to UTF-8; other
-// bytes, line ends too, stay as they are. It refuses UTF-32, and UTF-16 that ends in the middle of a character.
-func Text(raw []byte) (string, error) {
-	text, err := io.ReadAll(NewTextReader(bytes.NewReader(raw)))
+// Decode returns the content of a text file without its byte order mark. UTF-16 with a mark is converted to UTF-8;
+// other bytes, including line ends, stay as they are. It refuses UTF-32, and UTF-16 that ends in mid-character.
+func Decode(raw []byte) (string, error) {
+	text, err := io.ReadAll(NewReader(bytes.NewReader(raw)))
 	return string(text), err
 }
 
-// NewTextReader is Text for a stream. It waits for more input only while all that it has read may be the start of a
+// NewReader is Decode for a stream. It waits for more input only while all that it has read may be the start of a
 // mark, so a short first line of a pipe is passed on at once.
-func NewTextReader(r io.Reader) io.Reader { return &textReader{raw: bufio.NewReader(r)} }
+func NewReader(r io.Reader) io.Reader { return &textReader{raw: bufio.NewReader(r)} }
 
 type textReader struct {
 	raw  *bufio.Reader
@@ -66,7 +70,8 @@ func (t *textReader) open() (io.Reader, error) {
 	return t.raw, nil
 }
 
-// beginsWith looks at one byte after the other, and stops at the first that differs.
+// beginsWith reports whether the input starts with mark. It peeks at one byte at a time and stops at the first
+// mismatch, so that it never blocks on bytes that it does not need.
 func (t *textReader) beginsWith(mark string) (bool, error) {
 	for n := 1; n <= len(mark); n++ {
 		head, err := t.raw.Peek(n)
