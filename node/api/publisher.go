@@ -10,11 +10,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/workerpool"
 	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
-	"github.com/tierq/tierq/queue/hands"
 )
 
 // BeginFunc gives a publish its place in the order of a partition that this host leads, and never waits. done gets
@@ -42,7 +42,7 @@ type publisher struct {
 	*Server
 	ctx     context.Context
 	answers *answerQueue
-	workers *hands.Hands
+	workers *workerpool.Pool
 
 	mu      sync.Mutex
 	detours map[detourKey][]*streamPublish // each key has a goroutine, which removes the key at its end
@@ -70,7 +70,7 @@ func (s streamService) PublishStream(ctx context.Context, stream *publishBidi) e
 	serving, stop := withGrace(ctx)
 	defer stop()
 	p := &publisher{
-		Server: s.Server, ctx: serving, answers: newAnswerQueue(numbered), workers: hands.New(),
+		Server: s.Server, ctx: serving, answers: newAnswerQueue(numbered), workers: workerpool.New(),
 		detours: map[detourKey][]*streamPublish{},
 	}
 	defer p.workers.Close()

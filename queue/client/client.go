@@ -24,9 +24,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/internal/workerpool"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
-	"github.com/tierq/tierq/queue/hands"
 )
 
 // Client talks to one fleet. See the package's doc. Made by New, ended by Close.
@@ -41,7 +41,7 @@ type Client struct {
 	base    context.Context // ends when the client is closed
 	end     context.CancelFunc
 	wg      sync.WaitGroup
-	hands   *hands.Hands // that batches are sent from
+	senders *workerpool.Pool // sends the batches
 	refresh chan struct{}
 	buffer  *buffer
 
@@ -72,7 +72,7 @@ func New(o Options) (*Client, error) {
 	}
 	c := &Client{
 		opts: o, randomProducer: random, scheme: o.scheme(), log: o.Logger,
-		hands:   hands.New(),
+		senders: workerpool.New(),
 		refresh: make(chan struct{}, 1),
 		stubs:   map[string]*apis{},
 		streams: map[streamKey]*stream{},
@@ -115,7 +115,7 @@ func (c *Client) Close(ctx context.Context) error {
 	c.end()
 	c.failStreams()
 	c.wg.Wait()
-	c.hands.Close()
+	c.senders.Close()
 	c.router.close()
 	if t, ok := c.opts.HTTPClient.Transport.(*http.Transport); ok {
 		t.CloseIdleConnections()

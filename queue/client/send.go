@@ -54,7 +54,7 @@ func (s *stream) sendLocked(b *batch) {
 // driveLocked gives b a context and a goroutine.
 func (s *stream) driveLocked(b *batch, drive func()) {
 	s.bindLocked(b)
-	s.c.hands.Do(func() {
+	s.c.senders.Do(func() {
 		defer s.c.wg.Done()
 		defer b.cancel(nil)
 		defer b.placed()
