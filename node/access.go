@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue/certs"
 )
@@ -39,7 +40,7 @@ func (n *Node) watchOperatorToken(ctx context.Context) {
 		return
 	}
 	told := ""
-	for sleep(ctx, certs.Interval); ctx.Err() == nil; sleep(ctx, certs.Interval) {
+	for ctxtime.Sleep(ctx, certs.Interval) == nil {
 		hash, err := n.cfg.operatorToken()
 		if err != nil {
 			if err.Error() != told {

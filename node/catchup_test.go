@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
@@ -49,7 +50,7 @@ func (s steeredFetcher) Fetch(ctx context.Context, o host.FetchOrder) (host.Fetc
 	for step := uint64(0); err == nil && s.f.pausing.Load() == s.id; step, err = step+1, ctx.Err() {
 		s.f.paused.Store(true)
 		o.Progress(peer.FetchProgress{Phase: "building", Steps: step})
-		pause(ctx, 10*time.Millisecond)
+		ctxtime.Sleep(ctx, 10*time.Millisecond)
 	}
 	if s.f.failing.Load() == s.id {
 		err = errors.New("no source is left")

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/parallel"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/backup"
@@ -146,7 +147,7 @@ func TestColdQueuesAreBackedUp(t *testing.T) {
 		defer watcher.Wait()
 		defer stop()
 		watcher.Go(func() {
-			for ; watching.Err() == nil; pause(watching, 5*time.Millisecond) {
+			for ; watching.Err() == nil; ctxtime.Sleep(watching, 5*time.Millisecond) {
 				for _, n := range f.running() { // Wakes by other hosts may go to twice the bound.
 					assert.LessOrEqual(f, n.raft.Cold().Stats().Running, 2*bound)
 				}

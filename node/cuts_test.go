@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
@@ -111,7 +112,7 @@ func (f *faultFleet) staysOut(out *Node) {
 	within, cancel := context.WithTimeout(f.ctx, 1500*time.Millisecond)
 	defer cancel()
 	for within.Err() == nil {
-		pause(within, 5*time.Millisecond)
+		ctxtime.Sleep(within, 5*time.Millisecond)
 		if leads := f.leader(); leads != nil && leads.Serves(out.id, f.shard) {
 			f.Fatalf("host %d takes host %d, which does not hear it, for one that serves", leads.id, out.id)
 		}

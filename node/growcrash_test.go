@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/internal/fleet"
@@ -157,7 +158,7 @@ func (f *growthLoad) publish(c *client.Client, who int) {
 			f.published[body] = rs[0].Partition
 		}
 		f.mu.Unlock()
-		pause(f.publishing, 2*time.Millisecond)
+		ctxtime.Sleep(f.publishing, 2*time.Millisecond)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -237,10 +238,10 @@ func (f *faultFleet) breakFor(d time.Duration, random *rand.Rand) {
 			f.everywhere(bad)
 			f.deaf(a, faultnet.Rule{Cut: true})
 		}
-		pause(ctx, time.Duration(200+random.IntN(700))*time.Millisecond)
+		ctxtime.Sleep(ctx, time.Duration(200+random.IntN(700))*time.Millisecond)
 		if random.IntN(2) == 0 {
 			f.net.Heal()
-			pause(ctx, time.Duration(random.IntN(500))*time.Millisecond)
+			ctxtime.Sleep(ctx, time.Duration(random.IntN(500))*time.Millisecond)
 		}
 	}
 	f.net.Heal()
@@ -295,7 +296,7 @@ func (h *history) produce(ctx context.Context, producer uint64, random *rand.Ran
 		if !dedup {
 			h.lookup(ctx, random.IntN(3), string(m.Messages[0].Body), m.ProducerId, seq)
 		}
-		pause(ctx, 5*time.Millisecond)
+		ctxtime.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 
@@ -367,7 +368,7 @@ func (h *history) consume(ctx context.Context, at int) {
 		ds, _, err := n.Receive(call, api.Receive{Queue: "q", Group: "g", Max: 8, MaxBytes: 1 << 20, Wait: 100 * time.Millisecond, Lease: &lease})
 		cancel()
 		if err != nil || len(ds) == 0 {
-			pause(ctx, 10*time.Millisecond)
+			ctxtime.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
 		h.mu.Lock()

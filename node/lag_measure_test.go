@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -102,7 +103,7 @@ func TestMeasureHeldApply(t *testing.T) {
 			var load lagLoad
 			stop := load.start(f, f.awaitLeader(nil), 256<<10, 100)
 			window := func() int64 {
-				pause(f.ctx, 5*time.Second)
+				ctxtime.Sleep(f.ctx, 5*time.Second)
 				return load.ok.Swap(0)
 			}
 			before := window()
@@ -212,10 +213,10 @@ func measureSlowLink(t *testing.T, snapshotEntries uint64, tls bool) {
 	f.eventually("the catch-up begins", func() bool { return link.bytes.Load() > 1e6 })
 	leaderless.Store(0)
 	for leader.raft.InSync(f.shard) < 2 && time.Since(began) < 2*time.Minute {
-		pause(f.ctx, 10*time.Millisecond)
+		ctxtime.Sleep(f.ctx, 10*time.Millisecond)
 	}
 	took := time.Since(began)
-	pause(f.ctx, 2*time.Second)
+	ctxtime.Sleep(f.ctx, 2*time.Second)
 	stop()
 
 	reader, _ := leader.raft.Reader(f.shard)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -83,7 +84,7 @@ func (m *moving) consume(ctx context.Context, n, messages int) {
 		ds, _, err := m.d.Nodes[at].Receive(ctx, api.Receive{Queue: "moved", Group: "g", Max: 8, MaxBytes: 1 << 20, Wait: 200 * time.Millisecond})
 		if err != nil {
 			at = 1 - at
-			pause(ctx, time.Millisecond)
+			ctxtime.Sleep(ctx, time.Millisecond)
 			continue
 		}
 		m.mu.Lock()
@@ -106,7 +107,7 @@ func (m *moving) ack(ctx context.Context, at int, ds []api.Delivery) int {
 		results, err := m.d.Nodes[at].Settle(ctx, api.Settle{Kind: api.SettleAck, Queue: "moved", Group: "g", Receipts: receipts})
 		if err != nil {
 			at = 1 - at
-			pause(ctx, time.Millisecond)
+			ctxtime.Sleep(ctx, time.Millisecond)
 			continue
 		}
 		var rest []api.Delivery
@@ -124,7 +125,7 @@ func (m *moving) ack(ctx context.Context, at int, ds []api.Delivery) int {
 			}
 		}
 		if ds = rest; len(ds) > 0 {
-			pause(ctx, time.Millisecond)
+			ctxtime.Sleep(ctx, time.Millisecond)
 		}
 	}
 	return at

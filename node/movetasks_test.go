@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/movetask"
@@ -61,7 +62,7 @@ func patiently[Req, Resp any](m mover, call route.Handler[Req, Resp], request *R
 			return out
 		}
 		require.NoError(m, m.ctx.Err(), "%T: %v", request, err)
-		pause(m.ctx, 20*time.Millisecond)
+		ctxtime.Sleep(m.ctx, 20*time.Millisecond)
 	}
 }
 
@@ -145,7 +146,7 @@ func (m mover) start(source catalog.Queue, destination string, rate uint32) move
 
 func (m mover) await(source catalog.Queue, reached func(movetask.Task) bool) movetask.Task {
 	m.Helper()
-	for ; ; pause(m.ctx, 10*time.Millisecond) {
+	for ; ; ctxtime.Sleep(m.ctx, 10*time.Millisecond) {
 		tasks, err := m.n.moveTasks.List(m.ctx, source)
 		if err == nil && reached(tasks[0]) {
 			return tasks[0]

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
@@ -56,7 +57,7 @@ func testPublishesHearOfALostQuorum(t *testing.T) {
 	f.net.Heal()
 	f.eventually("nobody leads", func() bool { _, _, _, ok := leader.raft.Leader(f.shard); return !ok })
 	for range 3 {
-		pause(f.ctx, partition.LeaderHold)
+		ctxtime.Sleep(f.ctx, partition.LeaderHold)
 		e := requireReadOnly(t, publish(nil))
 		require.Equal(t, otherHost.ClientAddr, e.LeaderAPI, "older clients move on only to an address")
 		require.GreaterOrEqual(t, leader.member.Leadership(f.shard).Term, epoch)

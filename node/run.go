@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/systemd"
 	"github.com/tierq/tierq/node/internal/cpulimit"
 )
@@ -45,7 +46,7 @@ func followCores(cores func() float64, every time.Duration) (stop func()) {
 	var following sync.WaitGroup
 	last := cores()
 	following.Go(func() {
-		for sleep(ctx, every); ctx.Err() == nil; sleep(ctx, every) {
+		for ctxtime.Sleep(ctx, every) == nil {
 			if now := cores(); now != last {
 				last = now
 				runtime.SetDefaultGOMAXPROCS()

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/internal/fleet"
 )
 
@@ -57,7 +58,7 @@ func (n *Node) prepareStop(ctx context.Context) {
 	n.health.Stop()
 	if pause := n.cfg.Stop.Pause; pause > 0 {
 		n.log.Info("the health check fails: the host serves on, until balancers have noticed", zap.Duration("pause", pause))
-		sleep(ctx, pause)
+		ctxtime.Sleep(ctx, pause)
 	}
 }
 
@@ -88,16 +89,9 @@ func (n *Node) awaitCopies(ctx context.Context) {
 			log.Warn("the host holds the only current copy, and waits for another host to catch up: "+
 				"a second signal ends the wait", event.Is("stop-waits"), zap.Duration("at_most", limit))
 		}
-		sleep(ctx, copyLook)
+		ctxtime.Sleep(ctx, copyLook)
 	}
 	if told {
 		n.log.Info("the stop goes on: no other host is catching up any more", zap.Duration("waited", time.Since(began)))
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -95,7 +96,7 @@ func (w *traffic) publish(producer uint64) {
 				return
 			}
 		}
-		pause(w.f.ctx, trafficPause)
+		ctxtime.Sleep(w.f.ctx, trafficPause)
 	}
 }
 
@@ -121,7 +122,7 @@ func (w *traffic) publishOnce(p api.Publish) (at queue.Address, err error) {
 			w.mu.Unlock()
 		}
 	}
-	pause(w.f.ctx, trafficPause)
+	ctxtime.Sleep(w.f.ctx, trafficPause)
 	return 0, err
 }
 
@@ -132,7 +133,7 @@ func (w *traffic) consume(i int) {
 		n := w.f.nodes[i]
 		w.f.mu.Unlock()
 		if n == nil || !w.receive(n) {
-			pause(w.f.ctx, trafficPause)
+			ctxtime.Sleep(w.f.ctx, trafficPause)
 		}
 	}
 }
@@ -303,14 +304,5 @@ func (w *traffic) checkOrder() {
 				w.f.Errorf("host %d delivered under epoch %d in a call that began %v after a delivery under epoch %d", h.host, h.epoch, h.begun.Sub(ended[e]), e)
 			}
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/node/internal/address"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -102,7 +103,7 @@ func (s *setupWarnings) refresh() {
 
 // watch follows the files until ctx ends.
 func (s *setupWarnings) watch(ctx context.Context) {
-	for sleep(ctx, certs.Interval); ctx.Err() == nil; sleep(ctx, certs.Interval) {
+	for ctxtime.Sleep(ctx, certs.Interval) == nil {
 		s.refresh()
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 // AuditOptions are per process.
@@ -82,7 +84,7 @@ func (a *Auditor) Start() {
 	}
 	for _, work := range works {
 		a.tasks.start(func(ctx context.Context) {
-			for pause(ctx, tick) {
+			for ctxtime.Sleep(ctx, tick) == nil {
 				work(ctx)
 			}
 		})
@@ -216,15 +218,6 @@ func (t *tasks) close() {
 	t.cancel()
 	t.mu.Unlock()
 	t.active.Wait()
-}
-
-// pause waits, and returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 func isClosed(c <-chan struct{}) bool {

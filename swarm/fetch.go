@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 const (
@@ -130,7 +132,7 @@ type listing struct {
 
 func (f *fetch) findLister(ctx context.Context) (listing, error) {
 	f.gauge.change(func(p *Progress) { p.Phase = phaseListing })
-	for began := time.Now(); ctx.Err() == nil; pause(ctx, reportEvery) {
+	for began := time.Now(); ctx.Err() == nil; ctxtime.Sleep(ctx, reportEvery) {
 		hosts := f.Sources()
 		for _, s := range f.roster.usable(hosts) {
 			if l, err := f.open(ctx, s); err == nil {
@@ -178,7 +180,7 @@ func repeat(ctx context.Context, every time.Duration, work func(context.Context)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for pause(ctx, every) {
+		for ctxtime.Sleep(ctx, every) == nil {
 			work(ctx)
 		}
 	})

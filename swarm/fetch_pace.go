@@ -3,6 +3,8 @@ package swarm
 import (
 	"context"
 	"time"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 // spend waits until the rate allows some bytes. Callers take turns, and beat is called while a wait lasts.
@@ -11,7 +13,7 @@ func (p *pacer) spend(ctx context.Context, bytes uint64, beat func() error) erro
 		step := min(bytes, stepBytes)
 		bytes -= step
 		for wait := p.limiter.ReserveN(time.Now(), int(step)).Delay(); wait > 0; wait -= beatEvery {
-			if !pause(ctx, min(wait, beatEvery)) {
+			if ctxtime.Sleep(ctx, min(wait, beatEvery)) != nil {
 				return context.Cause(ctx)
 			}
 			if wait >= beatEvery || bytes > 0 {

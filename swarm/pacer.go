@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 const (
@@ -57,7 +59,7 @@ func (p *pacer) run(ctx context.Context, rank uint64, read func(Pace) error) err
 
 // pay differs from Limiter.WaitN, which fails ahead of a deadline and so would hide the deadline's cause.
 func (p *pacer) pay(ctx context.Context, bytes int) bool {
-	return pause(ctx, p.limiter.ReserveN(time.Now(), bytes).Delay())
+	return ctxtime.Sleep(ctx, p.limiter.ReserveN(time.Now(), bytes).Delay()) == nil
 }
 
 func (p *pacer) begin(rank uint64) *pacedRead {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 const (
@@ -51,7 +53,8 @@ func (r *round) progress() Report {
 // run returns the final report. If ctx ends, the round gives no verdict, and the report means nothing.
 func (r *round) run(ctx context.Context) Report {
 	for n := 1; ; n++ {
-		if report, again := r.attempt(ctx, r.onDemand && n < maxAttempts); !again || !pause(ctx, keepEvery) {
+		report, again := r.attempt(ctx, r.onDemand && n < maxAttempts)
+		if !again || ctxtime.Sleep(ctx, keepEvery) != nil {
 			return report
 		}
 	}
@@ -113,7 +116,7 @@ func (r *round) checkpoint(ctx context.Context) (index uint64, err error) {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
 		index, err = r.a.host.Propose(attempt, r.shard, id)
 		cancel()
-		if err == nil || !r.onDemand || time.Since(began) >= retryFor || !pause(ctx, retryEvery) {
+		if err == nil || !r.onDemand || time.Since(began) >= retryFor || ctxtime.Sleep(ctx, retryEvery) != nil {
 			return index, err
 		}
 	}
@@ -138,7 +141,7 @@ func (r *round) keepProofs(ctx context.Context) (stop func()) {
 	var all sync.WaitGroup
 	for _, s := range r.present() {
 		all.Go(func() {
-			for pause(ctx, keepEvery) {
+			for ctxtime.Sleep(ctx, keepEvery) == nil {
 				_, _ = r.ask(ctx, s, request{Op: opKeep}, callTimeout) // the round's other calls meet the error too
 			}
 		})
@@ -158,7 +161,7 @@ func (r *round) ask(ctx context.Context, s *seat, q request, timeout time.Durati
 func (r *round) insist(ctx context.Context, s *seat, q request) (response, error) {
 	for began := time.Now(); ; {
 		out, err := r.ask(ctx, s, q, callTimeout)
-		if err == nil || time.Since(began) >= retryFor || !pause(ctx, retryEvery) {
+		if err == nil || time.Since(began) >= retryFor || ctxtime.Sleep(ctx, retryEvery) != nil {
 			return out, err
 		}
 		members := r.a.host.Members(r.shard)
@@ -215,11 +218,11 @@ func (r *round) awaitFinding(ctx context.Context, s *seat, q request) finding {
 			return *out.Finding
 		case out.Behind == 0 || out.Behind != behind:
 			behind, moved = out.Behind, time.Now()
-			pause(ctx, time.Millisecond)
+			ctxtime.Sleep(ctx, time.Millisecond)
 		case waited > behindFor:
 			return finding{Skipped: fmt.Sprintf("the replica is %d entries behind the checkpoint", behind)}
 		default:
-			pause(ctx, min(waited, retryEvery))
+			ctxtime.Sleep(ctx, min(waited, retryEvery))
 		}
 	}
 }

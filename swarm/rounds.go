@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 const (
@@ -135,7 +137,7 @@ func (rs *rounds) run(ctx context.Context, r, before *round) {
 		<-before.done
 	}
 	for rs.a.prover.inRound(r.shard) && ctx.Err() == nil { // a new checkpoint would end a former leader's round
-		pause(ctx, retryEvery)
+		ctxtime.Sleep(ctx, retryEvery)
 	}
 	if r.onDemand {
 		rs.slots <- struct{}{}

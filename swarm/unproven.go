@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 const (
@@ -20,7 +22,7 @@ func (a *Auditor) proveFetched(ctx context.Context) {
 		since  time.Time
 		length time.Duration
 	}
-	for rests := map[uint64]rest{}; pause(ctx, proofTick); {
+	for rests := map[uint64]rest{}; ctxtime.Sleep(ctx, proofTick) == nil; {
 		before := rests
 		rests = map[uint64]rest{}
 		for _, shard := range a.host.Unproven() {

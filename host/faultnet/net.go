@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 // giveUp is how long something waits behind a cut before its connection breaks, as one does whose data are not acknowledged.
@@ -158,9 +160,9 @@ func (n *Net) carry(ctx context.Context, d direction, mayLose bool) error {
 	}
 	lost, _, delay := n.fate(&r)
 	if lost {
-		return errors.Join(ErrLost, pause(ctx, giveUp))
+		return errors.Join(ErrLost, ctxtime.Sleep(ctx, giveUp))
 	}
-	if err := pause(ctx, delay); err != nil {
+	if err := ctxtime.Sleep(ctx, delay); err != nil {
 		return err
 	}
 	return n.passable(ctx, d)
@@ -185,19 +187,5 @@ func (n *Net) passable(ctx context.Context, d direction) error {
 		case <-timer.C:
 			return ErrCut
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

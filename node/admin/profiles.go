@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/tierq/tierq/internal/ctxtime"
 )
 
 // mountProfiles adds the routes of net/http/pprof. That package cannot be imported: its init also publishes the routes
@@ -56,14 +58,6 @@ func number(r *http.Request, name string) int {
 	return n
 }
 
-// wait ends early if the caller has gone.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, strings.Join(os.Args, "\x00"))
 }
@@ -94,7 +88,7 @@ func record(
 		return
 	}
 	defer stop()
-	wait(r.Context(), long)
+	ctxtime.Sleep(r.Context(), long)
 }
 
 // serveSymbols names the functions at the addresses of the query, which are joined by plus signs.
@@ -171,7 +165,7 @@ func changeOf(ctx context.Context, p *pprof.Profile, long time.Duration) (*profi
 	if err != nil {
 		return nil, err
 	}
-	if wait(ctx, long); ctx.Err() != nil {
+	if ctxtime.Sleep(ctx, long) != nil {
 		return nil, ctx.Err()
 	}
 	after, err := take(p)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/ctxtime"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -97,7 +98,7 @@ func (h *hold) during(ctx context.Context, save func(context.Context, *hold) err
 	var lost error
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for pause(ctx, renewEvery); ctx.Err() == nil; pause(ctx, renewEvery) {
+		for ctxtime.Sleep(ctx, renewEvery) == nil {
 			if err := h.put(ctx, renewTimeout); code.Is(err, code.MutationFenced) {
 				lost = err
 				stop()

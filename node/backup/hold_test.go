@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/faketime"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -52,7 +53,7 @@ func TestASaveIsSureOrSaysSo(t *testing.T) {
 				fleet, s := &holder{errs: c.errs}, &saving{m: &Manifest{}, note: func(text string) { noted = text }}
 				err := s.holding(t.Context(), fleet, []string{"z", "a"}, func(ctx context.Context, h *hold) error {
 					h.saved("a")
-					pause(ctx, renewEvery+time.Second)
+					ctxtime.Sleep(ctx, renewEvery+time.Second)
 					h.saved("z")
 					h.mu.Lock()
 					defer h.mu.Unlock()

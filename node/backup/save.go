@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -54,15 +55,6 @@ const (
 	// busyRounds takes the place of saveRounds while a host has no room to wake the partition.
 	busyRounds = 30
 )
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
 
 // Save writes a backup of queues to a directory, which it makes, or which a save that did not end has left. The manifest comes
 // last, when all else is durable: without it the directory is no backup. Each partition is whole, at one index of its own.
@@ -313,7 +305,7 @@ func (s *saving) partition(
 	write := s.writer(ctx, q, number)
 	for round := 0; round < saveRounds || round < busyRounds && code.Is(err, code.Backpressure); round++ {
 		if round > 0 {
-			pause(ctx, savePause)
+			ctxtime.Sleep(ctx, savePause)
 		}
 		for _, addr := range p.Apis {
 			out, err = write(func(w io.Writer) error {

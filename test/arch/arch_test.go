@@ -32,6 +32,7 @@ var rules = map[string]rule{
 	"internal/filters":                  {ours: []string{"queue/api/tierq/v1"}},
 	"internal/connection":               {ours: []string{"internal/textfile", "queue/certs"}},
 	"internal/textfile":                 {},
+	"internal/ctxtime":                  {},
 	"internal/faketime":                 {},
 	"internal/issuertest":               {ours: []string{"internal/fleettest"}},
 	"internal/fleettest":                {ours: []string{"internal/..."}},
@@ -272,6 +273,7 @@ func check(t *testing.T, name string, r rule, imp string) {
 	case imp == module+"/queue/stdlog" && r.dragonboat: // It goes with the engine.
 	case imp == module+"/internal/advice": // Any package may advise a command.
 	case imp == module+"/internal/network", imp == module+"/internal/waitlock": // They stand in for net and sync.
+	case imp == module+"/internal/ctxtime": // It stands in for time.Sleep.
 	case imp == module+"/internal/fsync": // It stands in for os.File.Sync.
 	case strings.HasPrefix(imp, module+"/"):
 		if target := strings.TrimPrefix(imp, module+"/"); !allowed(r.ours, target) {

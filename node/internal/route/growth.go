@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -63,7 +64,7 @@ func Everywhere[Req, Resp any](ctx context.Context, r *Router, queueName string,
 				return nil, errs[i]
 			}
 		}
-		if waits != nil && pause(ctx, growPause) != nil {
+		if waits != nil && ctxtime.Sleep(ctx, growPause) != nil {
 			return nil, waits
 		}
 	}
@@ -71,17 +72,6 @@ func Everywhere[Req, Resp any](ctx context.Context, r *Router, queueName string,
 
 // growPause is how long a call waits for a partition that is being made.
 const growPause = 50 * time.Millisecond
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // comes says whether a partition that is not open refuses a call because it is not there yet, or not any more.
 func comes(err error) bool {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -106,7 +107,7 @@ func SettleAnywhere(ctx context.Context,
 			}
 			err = Unreached(err)
 		}
-		if redirected < len(out.GetResults()) || pause(waiting, shortPoll/2) != nil {
+		if redirected < len(out.GetResults()) || ctxtime.Sleep(waiting, shortPoll/2) != nil {
 			return out, err
 		}
 	}
