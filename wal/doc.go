@@ -1,9 +1,9 @@
 // Package wal is the Raft log of a whole host: one log of segments, behind dragonboat's raftio.ILogDB, that
 // every shard of the host shares.
 //
-// It exists for two reasons. A log per shard pays an fsync per shard, so that 48 busy shards run at a
-// seventh of one shard's rate; here one fdatasync covers whatever is waiting (commit.go). And neither of
-// dragonboat's own logs can carry G1: one panics the process on a torn page, the other silently drops
+// It exists for two reasons. A log per shard pays an fsync per shard, so busy shards slow each other
+// down; here one fdatasync covers whatever is waiting (commit.go). And neither of dragonboat's own logs
+// can carry G1: one panics the process on a torn page, the other silently drops
 // acknowledged entries behind a flipped byte; here a torn tail is told from corruption, and corruption is
 // named and refused (recover.go).
 //

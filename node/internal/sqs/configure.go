@@ -16,7 +16,7 @@ import (
 )
 
 // setAttributes changes the group, the options and the labels, in three steps that may each be repeated. The group is
-// first, because only the engine can refuse a ring of dead-letter queues.
+// first, because only TierQ itself can refuse a ring of dead-letter queues.
 func (c *call) setAttributes(ctx context.Context) (any, error) {
 	q, err := c.currentQueue(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // A FIFO queue's DelaySeconds holds for its stored messages. A partition's leader moves those that are still delayed
-// (internal/partition/sqsdelay.go). The engine cannot delay a message that is due, so a receive hides such a message.
+// (internal/partition/sqsdelay.go). The queue cannot delay a message that is due, so a receive hides such a message.
 
 const (
 	// delaySlackMs allows for the clocks of two hosts.

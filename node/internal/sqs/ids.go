@@ -35,7 +35,7 @@ func (p place) messageID(fleet catalog.FleetID) string {
 // sequenceNumber has 20 digits, and rises within a partition. An address has at most 15.
 func (p place) sequenceNumber() string { return fmt.Sprintf("1%04d%015d", p.shard%10_000, p.address) }
 
-// dedupID returns the engine's id for a MessageDeduplicationId. The time of the last purge is part of the id, so a
+// dedupID returns the queue's id for a MessageDeduplicationId. The time of the last purge is part of the id, so a
 // purge forgets all ids.
 func (q target) dedupID(group, id string) []byte {
 	if q.attribute(dedupScope) != scopeGroup {
@@ -45,7 +45,7 @@ func (q target) dedupID(group, id string) []byte {
 	return sum[:20]
 }
 
-// handle is a receipt handle: the engine's receipt, and the end of the first visibility timeout in hexadecimal. A new
+// handle is a receipt handle: the queue's receipt, and the end of the first visibility timeout in hexadecimal. A new
 // home does not know that end of a lease that was not recorded.
 type handle struct {
 	receipt   string

@@ -16,7 +16,7 @@ import (
 // encodingAttribute is "base64" on a message whose body SQS cannot carry as it is. Every receive gets the attribute.
 const encodingAttribute = "tierq-body-encoding"
 
-// incoming is a message that the engine has handed out.
+// incoming is a message that the queue has handed out.
 type incoming struct {
 	*tierqv1.Message
 	at     place

@@ -171,7 +171,7 @@ func (c *call) reread(ctx context.Context, q target) target {
 	return latest
 }
 
-// outlived reports whether SQS has sent a message longer ago than its queue's retention. The engine only lengthens a
+// outlived reports whether SQS has sent a message longer ago than its queue's retention. The queue only lengthens a
 // stored life, so it misses a dead letter's time in the source queue, and a retention that was shortened.
 func (m incoming) outlived(q target, nowUnixMs uint64) bool {
 	_, bySQS := m.headers().lookUp(markHeader)

@@ -120,7 +120,7 @@ func (q target) allows(source string) bool {
 		slices.ContainsFunc(a.Sources, func(arn string) bool { return nameIn(arn) == source })
 }
 
-// checkRedrive checks the dead-letter queue that changes name. The engine refuses a longer ring of such queues.
+// checkRedrive checks the dead-letter queue that changes name. TierQ itself refuses a longer ring of such queues.
 func (c *call) checkRedrive(ctx context.Context, source string, fifo bool, ch changes) error {
 	policy := ch[redrivePolicy]
 	if policy == "" {

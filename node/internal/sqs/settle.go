@@ -18,7 +18,7 @@ const (
 	messageGone = "Message does not exist or is not available for visibility timeout change"
 )
 
-// order is what the engine is to do with a receipt. Entries with equal orders share a call.
+// order is what the queue is to do with a receipt. Entries with equal orders share a call.
 type order struct {
 	deletes bool
 	// acrossHomes is for a delete, seconds for a change of visibility.

@@ -36,7 +36,7 @@ func TestOnlyTheNameCounts(t *testing.T) {
 	}
 }
 
-// No refusal of the engine becomes a success, and each that a client should repeat is one that SDKs repeat.
+// No refusal of the queue becomes a success, and each that a client should repeat is one that SDKs repeat.
 func TestRefusalsThatPassAreRetried(t *testing.T) {
 	c := &call{
 		front:   &front{Options: Options{OnRefusal: func(code.Code) {}, Logger: zap.NewNop()}},
