@@ -48,7 +48,7 @@ type catchUp struct {
 	runner    *runner
 
 	holds *logpin.Table
-	wake  task.Bell
+	wake  task.Signal
 	turns chan struct{} // a token for each fetch that runs
 	jobs  sync.Map      // shard → *fetchJob; only run adds to it
 	// mended holds the replicas whose damage was healed in place. Further damage gets a rebuild.
@@ -57,7 +57,7 @@ type catchUp struct {
 	fetched, healed, givenUp atomic.Uint64
 }
 
-func (c *catchUp) poke() { c.wake.Ring() }
+func (c *catchUp) poke() { c.wake.Notify() }
 
 // able says whether this host fetches and serves states. A switch cannot write its record to a stock log.
 func (c *catchUp) able() bool {

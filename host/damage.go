@@ -33,7 +33,7 @@ func (t *troubles) noteDamage(shard uint64, id queue.ReplicaID, err error) {
 		return
 	}
 	t.damages[shard] = id
-	t.wakeCatchUp.Ring()
+	t.wakeCatchUp.Notify()
 	t.log.Error("a replica is damaged on this host's disk", event.Is("replica-damaged"), zap.Uint64("shard", shard),
 		zap.Uint64("replica", uint64(id)), zap.Error(err))
 }

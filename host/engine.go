@@ -41,7 +41,7 @@ type engine struct {
 	size     atomic.Int64 // of replicas
 
 	catalogMachine *catalog.Machine
-	catalogApplied task.Bell // this host's replica of the catalog has changed, or begun
+	catalogApplied task.Signal // this host's replica of the catalog has changed, or begun
 
 	// Set by wire.
 	clock *Clock
@@ -61,10 +61,10 @@ type engine struct {
 func newEngine(s service) *engine {
 	e := &engine{
 		service: s, registry: NewRegistry(), leaders: newLeaderBoard(), gate: newGate(),
-		steps: newSteps(s.cfg.ExecWorkers, s.tasks.Uptime), stall: newStall(), catalogApplied: task.NewBell(),
+		steps: newSteps(s.cfg.ExecWorkers, s.tasks.Uptime), stall: newStall(), catalogApplied: task.NewSignal(),
 		backlogs: flow.NewBacklogPool(int(s.cfg.Memory.ReplicationBytes)),
 	}
-	e.catalogMachine = &catalog.Machine{OnChange: e.catalogApplied.Ring}
+	e.catalogMachine = &catalog.Machine{OnChange: e.catalogApplied.Notify}
 	e.registry.OnConflict = e.conflict
 	return e
 }

@@ -320,7 +320,7 @@ func (j *fetchJob) giveUp(ctx context.Context, why error) {
 		event.Is("catch-up-given-up"), zap.Error(why))
 	j.c.dropStage(j.key.Shard)
 	j.enter(peer.PhaseGivenUp, why.Error())
-	j.c.reconcile.Ring()
+	j.c.reconcile.Notify()
 	since := time.Now()
 	_ = until(ctx, func() bool { return !j.needed() || time.Since(since) >= givenUpFor })
 }

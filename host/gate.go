@@ -11,12 +11,12 @@ import (
 // wait for the engine, whose own goroutines enter too.
 type gate struct {
 	inside atomic.Int64 // how many are inside, and gateClosed
-	empty  task.Bell    // one token when the last one has left a closed gate
+	empty  task.Signal  // one token when the last one has left a closed gate
 }
 
 const gateClosed = 1 << 62
 
-func newGate() *gate { return &gate{empty: task.NewBell()} }
+func newGate() *gate { return &gate{empty: task.NewSignal()} }
 
 // enter must be followed by leave if it returned true.
 func (g *gate) enter() bool {
@@ -29,7 +29,7 @@ func (g *gate) enter() bool {
 
 func (g *gate) leave() {
 	if g.inside.Add(-1) == gateClosed {
-		g.empty.Ring()
+		g.empty.Notify()
 	}
 }
 

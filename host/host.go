@@ -61,7 +61,7 @@ type service struct {
 	cfg       *Config // never changes
 	log       *zap.Logger
 	tasks     *task.Group
-	reconcile task.Bell // asks the reconciler for a round
+	reconcile task.Signal // asks the reconciler for a round
 }
 
 // Open opens the data directory of a host. Each of its errors is one line that says what to do, and leaves nothing
@@ -102,7 +102,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 
 // newRaftHost makes the parts that need no peer port. It touches no file.
 func newRaftHost(cfg Config) *RaftHost {
-	s := service{cfg: &cfg, log: cfg.Logger, tasks: task.NewGroup(), reconcile: task.NewBell()}
+	s := service{cfg: &cfg, log: cfg.Logger, tasks: task.NewGroup(), reconcile: task.NewSignal()}
 	h := &RaftHost{service: s, status: fleetview.NewStatus(s.log, s.tasks), engine: newEngine(s)}
 	h.storage = newStorage(s, h.status, h.engine.registry.SetHost)
 	h.engine.resident = &resident{log: s.log, fleet: h.storage.identity.Fleet}

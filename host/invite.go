@@ -80,7 +80,7 @@ func (s *stateSender) invite(to replicaKey, leader uint64) {
 		s.logHolds.Invite(logpin.Key(to), first, time.Now())
 	}
 	if news {
-		s.wakeCatchUp.Ring()
+		s.wakeCatchUp.Notify()
 		s.peers.ReportSoon()
 	}
 }

@@ -42,9 +42,9 @@ type isolation struct {
 	copies      *copies
 	handover    *handover
 	planner     *moves.Planner
-	wakeCatchUp task.Bell
+	wakeCatchUp task.Signal
 
-	wake task.Bell
+	wake task.Signal
 
 	changeMu sync.Mutex // serializes the changes of own with their files
 	unsaved  map[replicaKey]bool
@@ -65,7 +65,7 @@ type restraint struct {
 	handingOn atomic.Bool
 }
 
-func (i *isolation) poke() { i.wake.Ring() }
+func (i *isolation) poke() { i.wake.Notify() }
 
 // impose changes the standing of a replica of this host. The change is in force before the disk is asked.
 func (i *isolation) impose(key replicaKey, change func(Standing) Standing) {
@@ -104,7 +104,7 @@ func (i *isolation) announce(key replicaKey, s Standing) {
 	i.set(key, s)
 	i.enforce()
 	i.peers.ReportSoon()
-	i.wakeCatchUp.Ring()
+	i.wakeCatchUp.Notify()
 	i.poke()
 }
 
@@ -189,7 +189,7 @@ func (i *isolation) enforce() {
 	due := i.planner.DueHeals(v)
 	if !slices.Equal(due, i.due) || !maps.EqualFunc(before, table, slices.Equal) {
 		i.due = due
-		i.reconcile.Ring()
+		i.reconcile.Notify()
 	}
 }
 

@@ -27,7 +27,7 @@ type notes struct {
 	cache   *fleetview.Cache
 
 	listed atomic.Bool // the reconciler has looked at all replicas once
-	news   task.Bell   // another host has reported a stop
+	news   task.Signal // another host has reported a stop
 
 	mu      sync.Mutex
 	changed []uint64 // the shards of news
@@ -36,7 +36,7 @@ type notes struct {
 func newNotes(s service, e *engine, st *storage) *notes {
 	return &notes{
 		service: s, Table: cold.NewTable(), engine: e, journal: st.journal, states: st.states, cache: st.cache,
-		news: task.NewBell(),
+		news: task.NewSignal(),
 	}
 }
 
@@ -116,7 +116,7 @@ func (n *notes) Changed(shards []uint64) {
 	n.mu.Lock()
 	n.changed = append(n.changed, shards...)
 	n.mu.Unlock()
-	n.news.Ring()
+	n.news.Notify()
 	if n.cfg.OnColdReport != nil {
 		n.cfg.OnColdReport(shards)
 	}

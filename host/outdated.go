@@ -36,8 +36,8 @@ const (
 // ancestry implements peer.Lineage.
 type ancestry struct {
 	service
-	*lineage.Book
-	door *lineage.Door
+	*lineage.Store
+	door *lineage.StartGate
 }
 
 // Answered judges first, so that the door opens only behind a verdict.
@@ -61,7 +61,7 @@ func openAncestry(s service, incarnation uint64, status *fleetview.Status) (*anc
 	if err != nil {
 		s.log.Warn("the lineage is damaged, and is not used", zap.String("path", path), zap.Error(err))
 	}
-	return &ancestry{s, book, lineage.NewDoor(s.cfg.Silence)}, nil
+	return &ancestry{s, book, lineage.NewStartGate(s.cfg.Silence)}, nil
 }
 
 func outdatedError(cfg *Config, why string) error {
@@ -126,7 +126,7 @@ func tellRefusal(peers *peer.Peers, err error) {
 func (t *transports) admitBatch(batch raftpb.MessageBatch) bool {
 	from, err := ParseTarget(batch.SourceAddress)
 	isPulse := len(batch.Requests) == 1 && batch.Requests[0].Type == raftpb.Ping
-	for err == nil && !t.lineage.door.Knock(from, time.Now()) && !isPulse && t.roster.FleetName() != "" &&
+	for err == nil && !t.lineage.door.Admits(from, time.Now()) && !isPulse && t.roster.FleetName() != "" &&
 		!t.tasks.Stopped() {
 		task.Pause(t.tasks.Context(), knockPause)
 	}

@@ -53,7 +53,7 @@ type reconciler struct {
 	// beforeRemovedReport, if not nil, may keep the removal of a replica's data from the catalog: a test's crash.
 	beforeRemovedReport func(shard uint64, id queue.ReplicaID) error
 
-	marks task.Bell // a shard is marked
+	marks task.Signal // a shard is marked
 
 	mu      sync.Mutex
 	marked  map[uint64]bool
@@ -150,7 +150,7 @@ func (c *reconciler) revisit(shard uint64) {
 	c.mu.Lock()
 	c.marked[shard] = true
 	c.mu.Unlock()
-	c.marks.Ring()
+	c.marks.Notify()
 }
 
 // rests says whether there is nothing to do for a shard, nor to say of it: what most shards of a round are.

@@ -124,7 +124,7 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	cools := r.notes.on() && p.Shard != catalog.ShardID
 	r.log.Log(routine(cools), "replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard),
 		zap.Uint64("replica", uint64(own.ID)), zap.Stringer("birth", own.Birth))
-	r.engine.catalogApplied.Ring()
+	r.engine.catalogApplied.Notify()
 	if own.Birth == catalog.BirthInitial && !rec.Begun {
 		r.endings.leadNewborn(p, run, !cools)
 	}

@@ -39,7 +39,7 @@ type rouser struct {
 	peers  *peer.Peers
 	waker  *waker
 
-	room     task.Bell // a wake has ended, or the backlog has grown
+	room     task.Signal // a wake has ended, or the backlog has grown
 	underWay atomic.Int64
 	pacer    wakePacer // of underWay
 
@@ -62,7 +62,7 @@ func (o *rouser) leavesCold(p catalog.Placement, r catalog.Replica) bool {
 	case p.Unborn() || o.waker.underWay(p.Shard) != nil:
 	case !noted || lagsBehind(o.roster, p, r, note):
 		o.notes.Postpone(p.Shard)
-		o.room.Ring()
+		o.room.Notify()
 	case r.Birth != catalog.BirthWitness && note.Settings != cold.SettingsOf(v, p.Shard):
 		now, _ := o.engine.clock.Wall()
 		o.notes.SetAlarm(p.Shard, max(uint64(now), 1), uint64(now))
@@ -168,7 +168,7 @@ func (o *rouser) wake(shard uint64) bool {
 		o.underWay.Add(1)
 		o.roused[shard] = o.tasks.Uptime()
 		o.tasks.Go(func(context.Context) {
-			end := o.pacer.begin(func() { o.underWay.Add(-1); o.room.Ring() })
+			end := o.pacer.begin(func() { o.underWay.Add(-1); o.room.Notify() })
 			<-k.done
 			end(o.engine.count())
 		})

@@ -21,7 +21,7 @@ import (
 type states struct {
 	store *store.Store
 	// faults wakes blameDamage.
-	faults task.Bell
+	faults task.Signal
 }
 
 // openStates opens the store of a full host.
@@ -29,7 +29,7 @@ func (s *storage) openStates(dir string, guard repairGuard) (*states, error) {
 	if err := s.mayGiveUpStore(dir); err != nil {
 		return nil, err
 	}
-	faults := task.NewBell()
+	faults := task.NewSignal()
 	opened, err := s.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
 			CacheBytes:        s.cfg.Memory.BlockCacheBytes,
@@ -41,7 +41,7 @@ func (s *storage) openStates(dir string, guard repairGuard) (*states, error) {
 			Logger:            s.log.Named("store").Sugar(),
 			OnBackgroundError: func(err error) {
 				s.log.Error("the store has a fault", zap.Error(err))
-				faults.Ring()
+				faults.Notify()
 			},
 			GuardRepair: guard,
 		})

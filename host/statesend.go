@@ -43,7 +43,7 @@ type stateSender struct {
 	roster      *fleetview.Roster
 	standings   *quarantine.Table
 	logHolds    *logpin.Table // the logs that are kept for fetches
-	wakeCatchUp task.Bell
+	wakeCatchUp task.Signal
 	slots       *stateSlots
 
 	canFetch func() bool // whether this host fetches and serves states

@@ -34,7 +34,7 @@ func newStorage(s service, status *fleetview.Status, onRaftAddress func(hostID u
 	identity := &datadir.Identity{}
 	cache := fleetview.NewCache(fleetview.CacheOptions{
 		Self: s.cfg.HostID, DataDir: s.cfg.DataDir, Log: s.log, Identity: identity, Status: status,
-		Book: fleetview.NewBook(s.cfg.listed(), onRaftAddress), OnChange: s.cfg.OnCatalog,
+		Book: fleetview.NewAddressBook(s.cfg.listed(), onRaftAddress), OnChange: s.cfg.OnCatalog,
 	})
 	return &storage{
 		service: s, status: status, identity: identity, cache: cache, disk: newDisk(s),

@@ -19,11 +19,11 @@ type troubles struct {
 	service
 	engine      *engine
 	states      *states // nil on a witness host
-	wakeCatchUp task.Bell
+	wakeCatchUp task.Signal
 
 	stop func(shard uint64) // the runner's
 
-	wake task.Bell // a replica waits to be stopped
+	wake task.Signal // a replica waits to be stopped
 
 	mu      sync.Mutex
 	stopped map[uint64]*trouble        // by shard
@@ -53,7 +53,7 @@ func (t *troubles) stuck(shard uint64, why *trouble) {
 	t.mu.Lock()
 	t.stopped[shard] = why
 	t.mu.Unlock()
-	t.wake.Ring()
+	t.wake.Notify()
 }
 
 // resting returns why a replica must not be started now, nil if it may.

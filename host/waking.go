@@ -88,7 +88,7 @@ type waker struct {
 type wake struct {
 	cause   cause
 	tenant  string
-	needed  task.Bell     // a message has come, so the wake must not wait in line
+	needed  task.Signal   // a message has come, so the wake must not wait in line
 	overdue chan struct{} // the start has taken startWithin
 	started chan struct{} // replica and err are valid
 	replica queue.ReplicaID
@@ -171,7 +171,7 @@ func (w *waker) startNow(ctx context.Context, shard uint64, replica queue.Replic
 		if err != nil {
 			return err
 		}
-		k.needed.Ring()
+		k.needed.Notify()
 		if err := w.tasks.Await(ctx, k.started); err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func (w *waker) begin(shard uint64, why cause) (*wake, error) {
 		w.tenants[q.Tenant]++
 	}
 	k := &wake{
-		cause: why, tenant: q.Tenant, needed: task.NewBell(),
+		cause: why, tenant: q.Tenant, needed: task.NewSignal(),
 		overdue: make(chan struct{}), started: make(chan struct{}), done: make(chan struct{}),
 	}
 	w.starting++
@@ -448,7 +448,7 @@ func (w *waker) passes(batch *raftpb.MessageBatch, m *raftpb.Message) bool {
 			return false
 		}
 	}
-	k.needed.Ring()
+	k.needed.Notify()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.leads || k.passing && !needsLeader(m) {

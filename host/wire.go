@@ -122,7 +122,7 @@ func wireMessages(h *RaftHost) {
 	}
 	h.endings = newEndings(s, h.engine, h.roster, h.standings, h.copies, h.peers)
 	h.handover = &handover{service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings}
-	logHolds, wakeCatchUp := &logpin.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT}, task.NewBell()
+	logHolds, wakeCatchUp := &logpin.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT}, task.NewSignal()
 	inbound := &stateReceiver{service: s, disk: st.disk, peers: h.peers, roster: h.roster}
 	outbound := &stateSender{
 		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings, logHolds: logHolds,
@@ -132,7 +132,7 @@ func wireMessages(h *RaftHost) {
 	h.cold.waker = newWaker(s, h.engine, h.cold.notes, h.roster, h.copies)
 	h.cold.rouser = &rouser{
 		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, peers: h.peers, waker: h.cold.waker,
-		room: task.NewBell(),
+		room: task.NewSignal(),
 	}
 	h.transports = &transports{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, lineage: st.lineage, peers: h.peers,
@@ -148,7 +148,7 @@ func wireReplicas(h *RaftHost) {
 	logHolds, wakeCatchUp := outbound.logHolds, outbound.wakeCatchUp
 	h.troubles = &troubles{
 		service: s, engine: h.engine, states: st.states, wakeCatchUp: wakeCatchUp,
-		wake: task.NewBell(), stopped: map[uint64]*trouble{}, damages: map[uint64]queue.ReplicaID{},
+		wake: task.NewSignal(), stopped: map[uint64]*trouble{}, damages: map[uint64]queue.ReplicaID{},
 	}
 	h.planner = &moves.Planner{
 		Log: h.log, Roster: h.roster, Standings: h.standings, Catalog: h.catalog,
@@ -163,7 +163,7 @@ func wireReplicas(h *RaftHost) {
 	h.isolation = &isolation{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, peers: h.peers, roster: h.roster,
 		standings: h.standings, copies: h.copies, handover: h.handover, planner: h.planner, wakeCatchUp: wakeCatchUp,
-		verdicts: st.verdicts, wake: task.NewBell(), unsaved: map[replicaKey]bool{},
+		verdicts: st.verdicts, wake: task.NewSignal(), unsaved: map[replicaKey]bool{},
 	}
 	h.cutter = &logCutter{
 		service: s, engine: h.engine, disk: st.disk, peers: h.peers, roster: h.roster, logHolds: logHolds,
@@ -187,7 +187,7 @@ func wireReplicas(h *RaftHost) {
 		service: s, status: h.status, engine: h.engine, journal: st.journal, roster: h.roster, catalog: h.catalog,
 		standings: h.standings, copies: h.copies, troubles: h.troubles, planner: h.planner, isolation: h.isolation,
 		runner: h.runner, catchUp: h.catchUp, mover: mover, peers: h.peers, notes: h.cold.notes, waker: h.cold.waker,
-		rouser: h.cold.rouser, items: make(map[uint64]*item), marked: make(map[uint64]bool), marks: task.NewBell(),
+		rouser: h.cold.rouser, items: make(map[uint64]*item), marked: make(map[uint64]bool), marks: task.NewSignal(),
 	}
 	h.cold.cooler = &cooler{
 		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, standings: h.standings, cutter: h.cutter,

@@ -52,7 +52,7 @@ type Joiner struct {
 	// Wall returns the accepted wall time.
 	Wall func() (queue.Stamp, error)
 	// Reconcile wakes the loop that starts this host's replica of the catalog.
-	Reconcile task.Bell
+	Reconcile task.Signal
 }
 
 func (j *Joiner) listed(hostID uint64) (catalog.Host, bool) {
@@ -71,12 +71,12 @@ func (j *Joiner) Run(ctx context.Context) {
 	if j.Identity.Fleet() == "" && len(j.Identity.Members()) == 0 && !j.findFleet(ctx) {
 		return
 	}
-	j.Reconcile.Ring()
+	j.Reconcile.Notify()
 	if j.Identity.Fleet() == "" && !j.initFleet(ctx) {
 		return
 	}
 	j.Status.SetFormed()
-	j.Reconcile.Ring()
+	j.Reconcile.Notify()
 	if j.raiseSingle(ctx) && j.register(ctx) {
 		j.Status.SetReady()
 	}

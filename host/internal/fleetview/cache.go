@@ -28,7 +28,7 @@ type CacheOptions struct {
 	Log      *zap.Logger
 	Identity *datadir.Identity
 	Status   *Status
-	Book     *Book
+	Book     *AddressBook
 	// OnChange is called with each newer view, in order, before the waiters wake. It may be nil.
 	OnChange func(*catalog.View)
 }
@@ -55,7 +55,7 @@ func NewCache(o CacheOptions) *Cache {
 func (c *Cache) Self() uint64 { return c.o.Self }
 
 // Book returns the addresses of the hosts.
-func (c *Cache) Book() *Book { return c.o.Book }
+func (c *Cache) Book() *AddressBook { return c.o.Book }
 
 // Others returns the ids of the other hosts of the catalog and of the list, in order.
 func (c *Cache) Others() []uint64 { return c.o.Book.Others(c.o.Self) }

@@ -20,7 +20,7 @@ func TestAwaitEndsAfterOnChange(t *testing.T) {
 	var meanwhile error
 	cache = NewCache(CacheOptions{
 		Self: 1, Log: zap.NewNop(), Identity: &datadir.Identity{}, Status: NewStatus(zap.NewNop(), task.NewGroup()),
-		Book:     NewBook(nil, func(uint64, string) {}),
+		Book:     NewAddressBook(nil, func(uint64, string) {}),
 		OnChange: func(v *catalog.View) { meanwhile = cache.Await(ended, v.Version()) },
 	})
 	s := catalog.NewState()

@@ -45,7 +45,7 @@ type ClientOptions struct {
 	Peers   *peer.Peers
 	Replica Replica
 	// Applied rings when Replica has started or changed.
-	Applied task.Bell
+	Applied task.Signal
 	// Listed are the hosts of this host's configuration.
 	Listed []catalog.Host
 	// Timeout is the deadline of a call whose context has none.

@@ -1,4 +1,4 @@
-// Package fleetview is what one host knows of its fleet. A [Cache] has the catalog, and a [Book] the addresses. A [Roster]
+// Package fleetview is what one host knows of its fleet. A [Cache] has the catalog, and an [AddressBook] the addresses. A [Roster]
 // adds the reports of the other hosts: who is alive, who leads, and who has room. A [Client] reads and changes the
 // catalog. The package knows no Raft engine.
 package fleetview

@@ -17,7 +17,7 @@ type dir struct {
 
 // process is one run on a directory, as host 2.
 type process struct {
-	*Book
+	*Store
 	refused string
 }
 
@@ -27,7 +27,7 @@ func (d *dir) open(t *testing.T) *process {
 	t.Helper()
 	p := &process{}
 	var err error
-	p.Book, err = Open(d.file, Options{
+	p.Store, err = Open(d.file, Options{
 		Incarnation: d.incarnation,
 		Write:       func(b []byte) error { d.file = b; return nil },
 		Registered:  func() bool { return d.incarnation == 7 },
@@ -189,23 +189,23 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-func TestDoor(t *testing.T) {
-	d := NewDoor(time.Second)
+func TestStartGate(t *testing.T) {
+	d := NewStartGate(time.Second)
 	at := func(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
-	require.False(t, d.Knock(1, at(0)))
+	require.False(t, d.Admits(1, at(0)))
 	d.Compared(1, at(0))
-	require.True(t, d.Knock(1, at(10)))
-	require.False(t, d.Knock(2, at(10)), "another host")
+	require.True(t, d.Admits(1, at(10)))
+	require.False(t, d.Admits(2, at(10)), "another host")
 	for ms := 500; ms <= 5000; ms += 500 {
-		require.True(t, d.Knock(1, at(ms)), "only the peer port is cut")
+		require.True(t, d.Admits(1, at(ms)), "only the peer port is cut")
 	}
 
-	require.False(t, d.Knock(1, at(9000)), "a thaw")
+	require.False(t, d.Admits(1, at(9000)), "a thaw")
 	d.Compared(1, at(5000))
-	require.False(t, d.Knock(1, at(9500)), "an answer from before the freeze")
-	require.False(t, d.Knock(1, at(10_400)))
-	require.True(t, d.Knock(1, at(11_000)), "no answer comes")
+	require.False(t, d.Admits(1, at(9500)), "an answer from before the freeze")
+	require.False(t, d.Admits(1, at(10_400)))
+	require.True(t, d.Admits(1, at(11_000)), "no answer comes")
 
 	d.Compared(1, at(19_500))
-	require.True(t, d.Knock(1, at(20_000)), "only the Raft link was idle")
+	require.True(t, d.Admits(1, at(20_000)), "only the Raft link was idle")
 }

@@ -51,7 +51,7 @@ func newHost(w *world, id uint64) *host {
 	status.SetFormed()
 	cache := fleetview.NewCache(fleetview.CacheOptions{
 		Self: id, Log: log, Identity: &datadir.Identity{}, Status: status,
-		Book: fleetview.NewBook(nil, func(uint64, string) {}),
+		Book: fleetview.NewAddressBook(nil, func(uint64, string) {}),
 	})
 	h.roster = fleetview.New(cache, fleetview.Options{
 		Peers: reports{h}, Local: h, Disk: h, Silence: silence, Uptime: func() time.Duration { return w.now },

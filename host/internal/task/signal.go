@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Bell wakes the one goroutine that receives from it. Several rings before the next receive count as one.
-type Bell chan struct{}
+// Signal wakes the one goroutine that receives from it. Several notifications before the next receive count as one.
+type Signal chan struct{}
 
-// NewBell returns a bell that has not rung.
-func NewBell() Bell { return make(Bell, 1) }
+// NewSignal returns a signal without a pending notification.
+func NewSignal() Signal { return make(Signal, 1) }
 
-// Ring never blocks.
-func (b Bell) Ring() {
+// Notify wakes the receiver. It never blocks.
+func (s Signal) Notify() {
 	select {
-	case b <- struct{}{}:
+	case s <- struct{}{}:
 	default:
 	}
 }

@@ -22,10 +22,10 @@ func TestAwaitSaysWhyItEnds(t *testing.T) {
 	require.True(t, code.Is(err, code.ShuttingDown))
 }
 
-func TestBellKeepsOneRing(t *testing.T) {
-	b := NewBell()
-	b.Ring()
-	b.Ring()
+func TestSignalKeepsOneNotification(t *testing.T) {
+	b := NewSignal()
+	b.Notify()
+	b.Notify()
 	require.Len(t, b, 1)
 }
 

@@ -11,7 +11,7 @@ import (
 func TestAddressBook(t *testing.T) {
 	told := map[uint64]string{}
 	listed := []catalog.Host{{ID: 1, RaftAddr: "a:1", PeerAddr: "a:2"}, {ID: 2, RaftAddr: "b:1", PeerAddr: "b:2"}}
-	b := NewBook(listed, func(id uint64, address string) { told[id] = address })
+	b := NewAddressBook(listed, func(id uint64, address string) { told[id] = address })
 	at := func(id uint64, raft, peer string) {
 		t.Helper()
 		require.Equal(t, raft, told[id])
@@ -43,7 +43,7 @@ func TestAddressBook(t *testing.T) {
 }
 
 func TestSharedAddressNamesNoHost(t *testing.T) {
-	book := NewBook([]catalog.Host{
+	book := NewAddressBook([]catalog.Host{
 		{ID: 1, RaftAddr: "a:1"}, {ID: 2, RaftAddr: "b:1"}, {ID: 4, RaftAddr: "b:1"},
 	}, func(uint64, string) {})
 	for address, want := range map[string]uint64{"a:1": 1, "b:1": 0, "c:1": 0} {

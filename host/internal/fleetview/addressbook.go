@@ -8,9 +8,9 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 )
 
-// Book knows the addresses of the hosts, from the catalog and from this host's list. The catalog is stale after the
+// AddressBook knows the addresses of the hosts, from the catalog and from this host's list. The catalog is stale after the
 // whole fleet has moved, and the list after one host has. The catalog's address is used first. Safe for concurrent use.
-type Book struct {
+type AddressBook struct {
 	onRaftAddress func(hostID uint64, address string)
 
 	mu     sync.Mutex
@@ -19,9 +19,9 @@ type Book struct {
 	byList map[uint64]bool         // the host is looked for at the list's addresses
 }
 
-// NewBook returns a book of the listed hosts. onRaftAddress is told each Raft address that comes into use.
-func NewBook(listed []catalog.Host, onRaftAddress func(hostID uint64, address string)) *Book {
-	b := &Book{
+// NewAddressBook returns a book of the listed hosts. onRaftAddress is told each Raft address that comes into use.
+func NewAddressBook(listed []catalog.Host, onRaftAddress func(hostID uint64, address string)) *AddressBook {
+	b := &AddressBook{
 		onRaftAddress: onRaftAddress,
 		listed:        make(map[uint64]catalog.Host),
 		known:         make(map[uint64]catalog.Host),
@@ -35,7 +35,7 @@ func NewBook(listed []catalog.Host, onRaftAddress func(hostID uint64, address st
 }
 
 // update takes the hosts of a view, and forgets removed hosts. A changed host is looked for at its new addresses.
-func (b *Book) update(v *catalog.View) {
+func (b *AddressBook) update(v *catalog.View) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	removed := func(id uint64, _ catalog.Host) bool { return v.RemovedHost(id) }
@@ -51,13 +51,13 @@ func (b *Book) update(v *catalog.View) {
 	}
 }
 
-func (b *Book) announceLocked(hostID uint64) {
+func (b *AddressBook) announceLocked(hostID uint64) {
 	if raft, _, ok := b.addressesLocked(hostID); ok {
 		b.onRaftAddress(hostID, raft)
 	}
 }
 
-func (b *Book) addressesLocked(hostID uint64) (raft, peer string, ok bool) {
+func (b *AddressBook) addressesLocked(hostID uint64) (raft, peer string, ok bool) {
 	known, isKnown := b.known[hostID]
 	listed, isListed := b.listed[hostID]
 	switch {
@@ -70,7 +70,7 @@ func (b *Book) addressesLocked(hostID uint64) (raft, peer string, ok bool) {
 }
 
 // HostAt returns a host with a Raft address.
-func (b *Book) HostAt(address string) (hostID uint64, ok bool) {
+func (b *AddressBook) HostAt(address string) (hostID uint64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range b.listed {
@@ -88,7 +88,7 @@ func (b *Book) HostAt(address string) (hostID uint64, ok bool) {
 
 // OnlyHostAt returns the host that is looked for at a Raft address. ok is false if there is none, or more than one, as
 // while a new host has the address of the host that it replaces.
-func (b *Book) OnlyHostAt(address string) (hostID uint64, ok bool) {
+func (b *AddressBook) OnlyHostAt(address string) (hostID uint64, ok bool) {
 	for _, id := range b.Others(0) {
 		if raft, _, _ := b.Addresses(id); raft != address {
 			continue
@@ -102,20 +102,20 @@ func (b *Book) OnlyHostAt(address string) (hostID uint64, ok bool) {
 }
 
 // Addresses returns where a host is looked for.
-func (b *Book) Addresses(hostID uint64) (raft, peer string, ok bool) {
+func (b *AddressBook) Addresses(hostID uint64) (raft, peer string, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.addressesLocked(hostID)
 }
 
 // PeerAddress returns the address of a host's peer API.
-func (b *Book) PeerAddress(hostID uint64) (string, bool) {
+func (b *AddressBook) PeerAddress(hostID uint64) (string, bool) {
 	_, peer, ok := b.Addresses(hostID)
 	return peer, ok
 }
 
 // flip changes to a host's other addresses, if the catalog and the list differ.
-func (b *Book) flip(hostID uint64) {
+func (b *AddressBook) flip(hostID uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	known, isKnown := b.known[hostID]
@@ -127,7 +127,7 @@ func (b *Book) flip(hostID uint64) {
 }
 
 // Others returns the ids of all hosts but one, in order.
-func (b *Book) Others(but uint64) []uint64 {
+func (b *AddressBook) Others(but uint64) []uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all := make(map[uint64]bool)

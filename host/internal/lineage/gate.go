@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Door makes another host's Raft messages wait until that host has had the chance to find this directory outdated.
+// StartGate makes another host's Raft messages wait until that host has had the chance to find this directory outdated.
 //
-// The door of a host shuts when nothing has come from there for a silence: either process may have started or thawed,
-// or a cut may have healed. A recent answer on the peer port opens the door. So do two silences without an answer,
+// The gate of a host shuts when nothing has come from there for a silence: either process may have started or thawed,
+// or a cut may have healed. A recent answer on the peer port opens the gate. So do two silences without an answer,
 // because Raft must work while only the peer port is cut. Its methods may be called from any goroutine.
-type Door struct {
+type StartGate struct {
 	silence time.Duration
 
 	mu    sync.Mutex
@@ -24,12 +24,12 @@ type contact struct {
 	open  bool
 }
 
-// NewDoor returns a door that is shut for all hosts.
-func NewDoor(silence time.Duration) *Door {
-	return &Door{silence: silence, hosts: make(map[uint64]*contact)}
+// NewStartGate returns a gate that is shut for all hosts.
+func NewStartGate(silence time.Duration) *StartGate {
+	return &StartGate{silence: silence, hosts: make(map[uint64]*contact)}
 }
 
-func (d *Door) contactLocked(hostID uint64) *contact {
+func (d *StartGate) contactLocked(hostID uint64) *contact {
 	c := d.hosts[hostID]
 	if c == nil {
 		c = &contact{}
@@ -39,7 +39,7 @@ func (d *Door) contactLocked(hostID uint64) *contact {
 }
 
 // Compared notes that a host has told what it remembered at some time after asked.
-func (d *Door) Compared(hostID uint64, asked time.Time) {
+func (d *StartGate) Compared(hostID uint64, asked time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if c := d.contactLocked(hostID); asked.After(c.asked) {
@@ -47,8 +47,8 @@ func (d *Door) Compared(hostID uint64, asked time.Time) {
 	}
 }
 
-// Knock notes that a message of a host has come, or still waits, and says whether it may pass.
-func (d *Door) Knock(hostID uint64, now time.Time) bool {
+// Admits notes that a message of a host has come, or still waits, and says whether it may pass.
+func (d *StartGate) Admits(hostID uint64, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.contactLocked(hostID)

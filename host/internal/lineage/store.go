@@ -16,10 +16,10 @@ import (
 // keptRuns bounds the runs that a directory remembers. Points of earlier runs count as passed.
 const keptRuns = 32
 
-// Options are what a Book needs of its host.
+// Options are what a Store needs of its host.
 type Options struct {
 	Incarnation uint64
-	// Write replaces the book's file, durably.
+	// Write replaces the store's file, durably.
 	Write func([]byte) error
 	// Registered says whether the catalog has accepted the incarnation. It must not block.
 	Registered func() bool
@@ -27,9 +27,9 @@ type Options struct {
 	OnOutdated func(why string)
 }
 
-// Book holds a directory's own lineage, and the newest point of each other host. Its methods may be called from any
+// Store holds a directory's own lineage, and the newest point of each other host. Its methods may be called from any
 // goroutine.
-type Book struct {
+type Store struct {
 	o    Options
 	news chan struct{}
 
@@ -42,10 +42,10 @@ type Book struct {
 	told      map[uint64]*peerv1.Point // by host: what waits for Begin
 }
 
-// Open returns the book in a file's content, which is empty if there is no file. A damaged file gives an empty book and
+// Open returns the store in a file's content, which is empty if there is no file. A damaged file gives an empty store and
 // an error: the other hosts then find the directory outdated.
-func Open(file []byte, o Options) (b *Book, err error) {
-	b = &Book{o: o, news: make(chan struct{}, 1), told: make(map[uint64]*peerv1.Point)}
+func Open(file []byte, o Options) (b *Store, err error) {
+	b = &Store{o: o, news: make(chan struct{}, 1), told: make(map[uint64]*peerv1.Point)}
 	if len(file) > 0 {
 		b.rec, err = decode(file)
 	}
@@ -57,7 +57,7 @@ func Open(file []byte, o Options) (b *Book, err error) {
 }
 
 // Outdated returns why the directory was found outdated; "" if it was not.
-func (b *Book) Outdated() string {
+func (b *Store) Outdated() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.rec.Verdict == nil {
@@ -68,7 +68,7 @@ func (b *Book) Outdated() string {
 
 // OutdatedWithoutLog is Outdated for a directory whose log is lost. It first judges the runs by what the other hosts
 // have told so far.
-func (b *Book) OutdatedWithoutLog() string {
+func (b *Store) OutdatedWithoutLog() string {
 	b.mu.Lock()
 	for hostID, p := range b.told {
 		b.judgeLocked(hostID, p, math.MaxUint64)
@@ -79,7 +79,7 @@ func (b *Book) OutdatedWithoutLog() string {
 
 // Begin judges the directory by what the other hosts have told so far, and records a new run unless the directory is
 // outdated. Both are durable on return. lastBatch reads the open Raft log.
-func (b *Book) Begin(lastBatch func() uint64, now time.Time) (outdated string, err error) {
+func (b *Store) Begin(lastBatch func() uint64, now time.Time) (outdated string, err error) {
 	b.mu.Lock()
 	batch := lastBatch()
 	if n := len(b.rec.Runs); n > 0 && batch < b.rec.Runs[n-1].From {
@@ -103,7 +103,7 @@ func (b *Book) Begin(lastBatch func() uint64, now time.Time) (outdated string, e
 
 // Renew lifts a verdict, and makes all earlier points count as passed. The host must have given up every replica, and
 // must begin with an empty log. Renew is durable on return.
-func (b *Book) Renew(now time.Time) error {
+func (b *Store) Renew(now time.Time) error {
 	b.mu.Lock()
 	b.rec.Floor = b.nextRunLocked(now)
 	b.rec.Runs, b.rec.Verdict = nil, nil
@@ -113,7 +113,7 @@ func (b *Book) Renew(now time.Time) error {
 
 // nextRunLocked returns a number above all known runs. The clock puts the number above the runs that a copy has
 // missed, and the random part keeps two copies with a slow clock apart.
-func (b *Book) nextRunLocked(now time.Time) uint64 {
+func (b *Store) nextRunLocked(now time.Time) uint64 {
 	most := max(uint64(max(now.UnixNano(), 0)), b.rec.Floor)
 	for _, r := range b.rec.Runs {
 		most = max(most, r.Number)
@@ -127,7 +127,7 @@ func (b *Book) nextRunLocked(now time.Time) uint64 {
 	return most + 1 + rand.Uint64N(1<<20)
 }
 
-func (b *Book) lineageLocked(floor uint64, runs []run, batch uint64) *peerv1.Lineage {
+func (b *Store) lineageLocked(floor uint64, runs []run, batch uint64) *peerv1.Lineage {
 	l := &peerv1.Lineage{Incarnation: b.o.Incarnation, Floor: floor, Batch: batch}
 	for _, r := range runs {
 		l.Runs = append(l.Runs, &peerv1.Lineage_Run{Number: r.Number, From: r.From})
@@ -136,7 +136,7 @@ func (b *Book) lineageLocked(floor uint64, runs []run, batch uint64) *peerv1.Lin
 }
 
 // judgeLocked returns true if it has passed the first verdict.
-func (b *Book) judgeLocked(hostID uint64, p *peerv1.Point, batch uint64) bool {
+func (b *Store) judgeLocked(hostID uint64, p *peerv1.Point, batch uint64) bool {
 	if b.rec.Verdict != nil || passed(b.lineageLocked(b.rec.Floor, b.rec.Runs, batch), p) {
 		return false
 	}
@@ -146,7 +146,7 @@ func (b *Book) judgeLocked(hostID uint64, p *peerv1.Point, batch uint64) bool {
 
 // Compare judges the directory by the point that another host remembers, which may be nil. Before Begin, the point
 // waits.
-func (b *Book) Compare(hostID uint64, p *peerv1.Point) {
+func (b *Store) Compare(hostID uint64, p *peerv1.Point) {
 	if p == nil || p.Incarnation != b.o.Incarnation { // The catalog refuses a wrong incarnation.
 		return
 	}
@@ -164,7 +164,7 @@ func (b *Book) Compare(hostID uint64, p *peerv1.Point) {
 }
 
 // Condemn passes a verdict on other evidence than a point. It does nothing before Begin.
-func (b *Book) Condemn(why string) {
+func (b *Store) Condemn(why string) {
 	b.mu.Lock()
 	found := b.lastBatch != nil && b.rec.Verdict == nil
 	if found {
@@ -176,13 +176,13 @@ func (b *Book) Condemn(why string) {
 	}
 }
 
-func (b *Book) announce() {
+func (b *Store) announce() {
 	b.o.OnOutdated(b.Outdated())
 	b.wantSave()
 }
 
 // Own returns the directory's lineage for a report; only the present run unless whole. It is nil before Begin.
-func (b *Book) Own(whole bool) *peerv1.Lineage {
+func (b *Store) Own(whole bool) *peerv1.Lineage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lastBatch == nil {
@@ -198,13 +198,13 @@ func (b *Book) Own(whole bool) *peerv1.Lineage {
 }
 
 // Seen returns the newest point of another host; nil if none is known.
-func (b *Book) Seen(hostID uint64) *peerv1.Point {
+func (b *Store) Seen(hostID uint64) *peerv1.Point {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.seenLocked(hostID)
 }
 
-func (b *Book) seenLocked(hostID uint64) *peerv1.Point {
+func (b *Store) seenLocked(hostID uint64) *peerv1.Point {
 	p, ok := b.rec.Seen[hostID]
 	if !ok {
 		return nil
@@ -214,7 +214,7 @@ func (b *Book) seenLocked(hostID uint64) *peerv1.Point {
 
 // Follow remembers where another host's directory is now. It returns false, and changes nothing, if the lineage does
 // not pass the point that is remembered.
-func (b *Book) Follow(hostID uint64, l *peerv1.Lineage) bool {
+func (b *Store) Follow(hostID uint64, l *peerv1.Lineage) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	seen := b.seenLocked(hostID)
@@ -237,24 +237,24 @@ func (b *Book) Follow(hostID uint64, l *peerv1.Lineage) bool {
 }
 
 // Forget drops the points of the hosts that are gone.
-func (b *Book) Forget(gone func(hostID uint64) bool) {
+func (b *Store) Forget(gone func(hostID uint64) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.rec.Seen, func(hostID uint64, _ point) bool { return gone(hostID) })
 }
 
 // News signals a change that should be saved at once: a verdict, or another host's new run.
-func (b *Book) News() <-chan struct{} { return b.news }
+func (b *Store) News() <-chan struct{} { return b.news }
 
-func (b *Book) wantSave() {
+func (b *Store) wantSave() {
 	select {
 	case b.news <- struct{}{}:
 	default:
 	}
 }
 
-// Save writes the book if it has changed.
-func (b *Book) Save() error {
+// Save writes the store if it has changed.
+func (b *Store) Save() error {
 	b.saveMu.Lock()
 	defer b.saveMu.Unlock()
 	b.mu.Lock()
