@@ -3,6 +3,9 @@
 //
 //	apicheck record MODULE_DIR RECORD
 //	apicheck check  MODULE_DIR RECORD
+//	apicheck same   MODULE_DIR RECORD
+//
+// The command same also fails on additions. It shows that a refactoring has published nothing.
 package main
 
 import (
@@ -12,6 +15,7 @@ import (
 	"go/types"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -27,8 +31,8 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) != 3 || args[0] != "record" && args[0] != "check" {
-		return errors.New("usage: apicheck record|check MODULE_DIR RECORD")
+	if len(args) != 3 || !slices.Contains([]string{"record", "check", "same"}, args[0]) {
+		return errors.New("usage: apicheck record|check|same MODULE_DIR RECORD")
 	}
 	m, err := load(args[1])
 	if err != nil {
@@ -36,7 +40,7 @@ func run(args []string) error {
 	}
 	if args[0] == "record" {
 		record := m.record()
-		if err := m.compare(record, func(string, apidiff.Change) bool { return false }); err != nil {
+		if err := m.compare(record, noChange); err != nil {
 			return fmt.Errorf("the record would differ from the module:\n%w", err)
 		}
 		return os.WriteFile(args[2], txtar.Format(record), 0o644)
@@ -48,12 +52,20 @@ func run(args []string) error {
 	if len(record.Files) == 0 {
 		return fmt.Errorf("%s records no package", args[2])
 	}
+	if args[0] == "same" {
+		if len(m.public) != len(record.Files) {
+			return fmt.Errorf("the module has %d public packages, and the record %d", len(m.public), len(record.Files))
+		}
+		return m.compare(record, noChange)
+	}
 	if err := m.compare(record, harmless); err != nil {
 		return fmt.Errorf("these changes break users of the release; add beside the old names instead:\n%w", err)
 	}
 	fmt.Printf("ok: the API of all %d released packages is kept\n", len(record.Files))
 	return nil
 }
+
+func noChange(string, apidiff.Change) bool { return false }
 
 var newServiceMethod = regexp.MustCompile(`^\w+Service(Client|Handler)\.\w+: added$`)
 
@@ -82,7 +94,7 @@ func load(dir string) (*module, error) {
 		m.all[p.PkgPath] = p.Types
 	}
 	for _, p := range roots {
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") && p.Types.Scope().Len() > 0 {
+		if p.Name != "main" && !isInternal(p.PkgPath) && p.Types.Scope().Len() > 0 {
 			m.public = append(m.public, p.Types)
 		}
 	}
@@ -97,7 +109,7 @@ var renamed = map[string]string{
 
 // Import implements types.Importer.
 func (m *module) Import(path string) (*types.Package, error) {
-	if p, ok := m.all[cmp.Or(renamed[path], path)]; ok {
+	if p := cmp.Or(m.all[path], m.all[renamed[path]]); p != nil {
 		return p, nil
 	}
 	return nil, fmt.Errorf("package %s: removed", path)
@@ -110,6 +122,11 @@ func (m *module) compare(record *txtar.Archive, allowed func(path string, c apid
 		released, errReleased := m.read(file)
 		present, errPresent := m.Import(file.Name)
 		if err := errors.Join(errReleased, errPresent); err != nil {
+			breaks = append(breaks, err)
+			continue
+		}
+		present, err := m.asReleased(released, present)
+		if err != nil {
 			breaks = append(breaks, err)
 			continue
 		}
