@@ -2,8 +2,10 @@ package host
 
 import (
 	"context"
+	"sync"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/engine"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/queue/code"
@@ -19,8 +21,8 @@ var _ peer.Backend = (*peerBackend)(nil)
 
 func (b *peerBackend) Identity() peer.Identity {
 	h := b.h
-	id := peer.Identity{HostID: h.cfg.HostID, Fleet: h.storage.identity.Fleet()}
-	members := h.storage.identity.Members()
+	id := peer.Identity{HostID: h.cfg.HostID, Fleet: h.storage.Identity.Fleet()}
+	members := h.storage.Identity.Members()
 	if len(members) == 0 {
 		members = h.cfg.catalogMembers()
 	}
@@ -51,7 +53,7 @@ func (b *peerBackend) ReadCatalog(ctx context.Context) (uint64, []byte, error) {
 
 func (b *peerBackend) read(ctx context.Context) (*catalog.View, error) {
 	if !b.h.catalog.Holds() {
-		return nil, notReplica(catalog.ShardID)
+		return nil, engine.NotReplica(catalog.ShardID)
 	}
 	return b.h.catalog.Read(ctx)
 }
@@ -94,7 +96,7 @@ func (b *peerBackend) ProposeCatalog(ctx context.Context, command []byte) ([]byt
 }
 
 func (b *peerBackend) Reports() ([]peer.ShardReport, uint64) {
-	return b.h.runner.reports(), b.h.Catalog().Version()
+	return b.h.runner.Reports(), b.h.Catalog().Version()
 }
 
 // Damaged also has the replicas that may be healed now, because a catalog leader of an older version rebuilds only
@@ -110,12 +112,37 @@ func (b *peerBackend) Damaged() []peer.DamagedReplica {
 }
 
 func (b *peerBackend) CopiesReported(hostID uint64, reports []peer.CopyReport) {
-	b.h.copies.reported(hostID, reports)
+	b.h.tracker.OnReports(hostID, reports)
 }
 
-func (b *peerBackend) CopiesFor(hostID uint64) []peer.CopyReport { return b.h.copies.ledBy(hostID) }
-func (b *peerBackend) CopiesEnded(hostID uint64)                 { b.h.copies.ended(hostID) }
-func (b *peerBackend) ConnectionLost(hostID uint64)              { b.h.endings.lost(hostID) }
-func (b *peerBackend) LowSpace() bool                            { return b.h.SpaceIsLow() }
-func (b *peerBackend) ClockRefused() bool                        { return b.h.clock.Skewed() }
-func (b *peerBackend) Refused(err error)                         { b.h.status.Refuse(err) }
+func (b *peerBackend) CopiesFor(hostID uint64) []peer.CopyReport {
+	return b.h.tracker.ReportsFor(hostID)
+}
+
+func (b *peerBackend) CopiesEnded(hostID uint64) { b.h.tracker.OnDisconnect(hostID) }
+
+func (b *peerBackend) ConnectionLost(hostID uint64) { b.h.crashes.OnConnectionLost(hostID) }
+
+func (b *peerBackend) LowSpace() bool { return b.h.SpaceIsLow() }
+
+func (b *peerBackend) ClockRefused() bool { return b.h.clock.Skewed() }
+
+func (b *peerBackend) Refused(err error) { b.h.status.Refuse(err) }
+
+// encodedView keeps the bytes of the view that was asked for last. Labels can make a view large, and every host without
+// a replica of the catalog asks for the same one.
+type encodedView struct {
+	mu      sync.Mutex
+	version uint64
+	bytes   []byte
+}
+
+// of returns the bytes of v, which nobody may change.
+func (e *encodedView) of(v *catalog.View) []byte {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.bytes == nil || e.version != v.Version() {
+		e.version, e.bytes = v.Version(), catalog.EncodeView(v)
+	}
+	return e.bytes
+}

@@ -1,272 +1,41 @@
 package host
 
 import (
-	"slices"
-	"sync"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/clock"
 	"github.com/tierq/tierq/queue"
-	"github.com/tierq/tierq/queue/code"
 )
 
-const (
-	// wallInterval is how often the wall clock is read again.
-	wallInterval = 10 * time.Second
-	// wallAgreement is how near the wall clock must be to the median of the reachable hosts to be taken up.
-	wallAgreement = 500 * time.Millisecond
-	// wallStep is the greatest step that a host takes up when no other host can be asked.
-	wallStep = time.Hour
-	// skewedReads is how often it is read while it is refused or disputed.
-	skewedReads = time.Second
-)
+// Clock is a host's time. Durations, such as leases, use boot time. Wall time advances with boot time, and a step of
+// the machine's wall clock is accepted only after a comparison with the other hosts. Safe for concurrent use.
+type Clock clock.Clock
 
-// Clock is a host's time: boot time for what is measured, and wall time that moves with boot time and is compared
-// with the other hosts' before a step of it is taken up.
-type Clock struct {
-	wall func() time.Time
-	boot func() time.Duration
-
-	ahead func() time.Duration // Config.Ahead
-
-	mu        sync.Mutex
-	accepted  int64         // unix ms that was last taken up
-	at        time.Duration // boot time of that
-	nextRead  time.Duration // boot time of the next reading
-	skewed    bool
-	tolerated time.Duration // the offset that an operator has accepted
-	standing  clockStanding
-	confirmed bool // accepted is a time that a majority or an operator has confirmed
-	insisted  bool // an operator has accepted it, and no majority has agreed since
-	// In a dispute, the right time may lie from earliest to latest after accepted.
-	earliest, latest time.Duration
-
-	waitUntil time.Time // of AwaitCompared
-
-	peers          func() []time.Duration
-	confirmedPeers func() []time.Duration // the same for the hosts' confirmed times
-	single         func() bool            // one host holds the whole catalog
-	hasOthers      func() bool            // the catalog or the configuration lists another host
-	start          clockStart
-
-	// onSkew, if set, hears whenever the wall clock is refused, or taken up again. It is called under mu.
-	onSkew func(refused bool)
-	// onDispute is the same for the beginning and the end of a dispute.
-	onDispute func(disputed bool)
-}
-
-// newClock takes up the wall clock as it is until the first other host can be asked. peers returns how far ahead of this host's wall
-// clock those of the reachable hosts are, this host not included.
-func newClock(wall func() time.Time, boot func() time.Duration, peers func() []time.Duration) *Clock {
-	c := &Clock{wall: wall, boot: boot, peers: peers}
-	c.accepted, c.at = wall().UnixMilli(), boot()
-	c.nextRead, c.start.boot = c.at, c.at
-	c.hasOthers = func() bool { return !c.single() }
-	c.confirmedPeers, c.single = func() []time.Duration { return nil }, func() bool { return true }
-	return c
-}
+func (c *Clock) inner() *clock.Clock { return (*clock.Clock)(c) }
 
 // Boot returns the time since boot, for leases, deadlines and waits.
-func (c *Clock) Boot() time.Duration { return c.boot() }
+func (c *Clock) Boot() time.Duration { return c.inner().Boot() }
 
-// LeaseClock returns the clock of leases: boot time, which Config.Ahead moves on as a suspend of the machine would.
-func (c *Clock) LeaseClock() func() time.Duration {
-	if c.ahead == nil {
-		return c.boot
-	}
-	return func() time.Duration { return c.boot() + c.ahead() }
-}
+// LeaseClock returns the clock of leases: boot time, which Config.Ahead advances as a suspend of the machine would.
+func (c *Clock) LeaseClock() func() time.Duration { return c.inner().LeaseClock() }
 
-// Wall returns the accepted wall time, which in a dispute is the earliest that may be right. It fails with CLOCK_SKEW
-// while this host's clock differs from the fleet's.
-func (c *Clock) Wall() (queue.Stamp, error) {
-	t, err := c.now()
-	return t.earliest, err
-}
+// Wall returns the accepted wall time. If the hosts' clocks disagree without a majority, that is the earliest time that
+// may be right. Wall fails with CLOCK_SKEW while this host's clock differs from the fleet's.
+func (c *Clock) Wall() (queue.Stamp, error) { return c.inner().Wall() }
 
-// Compared is Wall for acts that cannot be undone. It also fails until the clock was compared with another host's.
-func (c *Clock) Compared() (queue.Stamp, error) {
-	t, err := c.now()
-	if t.uncompared {
-		if !c.hasOthers() {
-			return 0, code.New(code.ClockSkew, "the machine has just booted, and its clock is far from the last "+
-				"recorded time: repeat the call %v after the boot, or see RB-17 of the runbook", clockSyncWait)
-		}
-		return 0, code.New(code.ClockSkew, "this host has not compared its clock with another host's yet: "+
-			"repeat the call, or ask another host")
-	}
-	return t.earliest, err
-}
+// Compared is Wall for operations that cannot be undone. It also fails until the clock was compared with another
+// host's.
+func (c *Clock) Compared() (queue.Stamp, error) { return c.inner().Compared() }
 
-// hostTime is the range in which the right time lies. An uncompared clock has only its own word for that.
-type hostTime struct {
-	earliest, latest queue.Stamp
-	uncompared       bool
-	suspect          bool        // the clock is uncompared, and far ahead of recorded on a machine that has just booted
-	recorded         queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
-}
+// AwaitCompared is Compared, but waits a few seconds for the first comparison after the host's start.
+func (c *Clock) AwaitCompared() (queue.Stamp, error) { return c.inner().AwaitCompared() }
 
-func (c *Clock) now() (hostTime, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := c.boot()
-	if now >= c.nextRead {
-		c.readLocked(now)
-	}
-	if c.skewed {
-		return hostTime{}, code.New(code.ClockSkew, "%s", code.ClockSkew.Info().Text)
-	}
-	earliest, doubt := c.goesByLocked(now), queue.Stamp((c.latest - c.earliest).Milliseconds())
-	t := hostTime{earliest: earliest, latest: earliest + doubt}
-	if t.uncompared = c.standing == clockUncompared; t.uncompared {
-		_, t.suspect = c.start.suspects(c.accepted, now)
-		t.recorded = queue.Stamp(c.start.recorded)
-	}
-	return t, nil
-}
+// Reading reads the wall clock again, and returns it with the result of the comparison.
+func (c *Clock) Reading() ClockReading { return c.inner().Reading() }
 
-// confirmedMs implements peer.Config.ConfirmedMs.
-func (c *Clock) confirmedMs() int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.confirmed {
-		return 0
-	}
-	return c.accepted + (c.boot() - c.at).Milliseconds()
-}
+// Accept makes the host use its wall clock as it is, on an operator's order. That lasts while the offset to the other
+// hosts stays the same, and this process runs.
+func (c *Clock) Accept() { c.inner().Accept() }
 
-func (c *Clock) goesByLocked(now time.Duration) queue.Stamp {
-	if c.ahead != nil {
-		now += c.ahead()
-	}
-	return queue.Stamp(c.accepted + (now - c.at + c.earliest).Milliseconds())
-}
-
-// readLocked reads the wall clock, and decides which time the host goes by (DESIGN.md#clocks).
-func (c *Clock) readLocked(now time.Duration) {
-	wall, others := c.wall().UnixMilli(), c.peers()
-	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.standing == clockDisputed
-	c.standing, c.earliest, c.latest = clockAgreed, 0, 0
-	confirms := false
-	switch low, high := medians(append(slices.Clone(others), 0)); {
-	case len(others) == 0:
-		c.skewed, confirms = c.judgeAloneLocked(wall, now, step)
-		if !confirms && !c.confirmed {
-			c.standing = clockUncompared
-		}
-	case hasMajority(others):
-		c.skewed, c.tolerated, c.insisted, confirms = false, 0, false, true
-	case agrees(low, 0) || agrees(high, 0): // as many say so as not: the one whose clock has stepped is wrong
-		c.skewed, c.standing = step.Abs() > wallAgreement, clockDisputed
-	default:
-		c.skewed = c.tolerated == 0 || !agrees(nearer(low, high), c.tolerated)
-		c.confirmed, c.insisted, confirms = false, !c.skewed, true
-	}
-	if !c.skewed && (confirms || !c.confirmed) {
-		c.accepted, c.at, c.confirmed, step = wall, now, confirms, 0
-	}
-	disputed := c.standing == clockDisputed
-	if disputed && !c.skewed && !c.insisted {
-		confirmed := c.confirmedPeers()
-		if c.confirmed {
-			confirmed = append(confirmed, -step)
-		}
-		earliest, latest := possibleTimes(others, confirmed)
-		c.earliest, c.latest = earliest+step, latest+step
-	}
-	c.nextRead = now + c.pauseLocked()
-	if c.onSkew != nil && c.skewed != wasSkewed {
-		c.onSkew(c.skewed)
-	}
-	if c.onDispute != nil && disputed != wasDisputed {
-		c.onDispute(disputed)
-	}
-}
-
-// pauseLocked is the time until the next reading.
-func (c *Clock) pauseLocked() time.Duration {
-	switch {
-	case c.standing == clockUncompared:
-		return 0
-	case c.skewed || c.standing == clockDisputed:
-		return skewedReads
-	}
-	return wallInterval
-}
-
-// logSkew tells that the wall clock is refused, or taken up again.
-func logSkew(log *zap.Logger, refused bool) {
-	if refused {
-		log.Warn("this host's clock differs from the fleet's: the host ignores its clock, and refuses calls",
-			event.Is("clock"), zap.Bool("refused", true))
-		return
-	}
-	log.Info("this host's clock agrees with the fleet's again", event.Is("clock"), zap.Bool("refused", false))
-}
-
-// stepLocked is by how much the wall clock has moved more than boot time since it was last taken up.
-func (c *Clock) stepLocked(wall int64, now time.Duration) time.Duration {
-	return time.Duration(wall-c.accepted)*time.Millisecond - (now - c.at)
-}
-
-func agrees(offset, with time.Duration) bool { return (offset - with).Abs() <= wallAgreement }
-
-// ClockReading is a host's clock as it is, and as the host goes by it.
-type ClockReading struct {
-	Wall    queue.Stamp   // of the machine
-	GoesBy  queue.Stamp   // what this host stamps with; while Refused, what it would have stamped with
-	Offset  time.Duration // how far the median of the reachable hosts, this one included, is ahead of Wall
-	Asked   int           // other hosts that are reachable
-	Refused bool          // the wall clock is not taken up: calls are refused with CLOCK_SKEW
-	// Disputed says that the reachable hosts' clocks differ, and that no majority decides.
-	Disputed bool
-}
-
-// Reading reads the wall clock again and says what has become of it.
-func (c *Clock) Reading() ClockReading {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now, others := c.boot(), c.peers()
-	c.readLocked(now)
-	return ClockReading{
-		Wall: queue.Stamp(c.wall().UnixMilli()), GoesBy: c.goesByLocked(now), Offset: nearer(medians(append(others, 0))), Asked: len(others), Refused: c.skewed,
-		Disputed: c.standing == clockDisputed,
-	}
-}
-
-// Accept takes up the wall clock as it is, whatever the other hosts say; an operator asked for it. It stays so while the difference to the
-// others does, and this process runs.
-func (c *Clock) Accept() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.accepted, c.at, c.skewed = c.wall().UnixMilli(), c.boot(), false
-	c.tolerated, c.earliest, c.latest = 0, 0, 0
-	c.standing, c.confirmed, c.insisted = clockAgreed, true, true
-	if offset := nearer(medians(append(c.peers(), 0))); !agrees(offset, 0) {
-		c.tolerated = offset
-	}
-	c.nextRead = c.at + wallInterval
-}
-
-// Skewed says whether this host's clock differs from the fleet's.
-func (c *Clock) Skewed() bool {
-	_, err := c.Wall()
-	return err != nil
-}
-
-// medians returns the middle one twice, or of an even number the two in the middle. It sorts offsets.
-func medians(offsets []time.Duration) (low, high time.Duration) {
-	slices.Sort(offsets)
-	n := len(offsets)
-	return offsets[(n-1)/2], offsets[n/2]
-}
-
-// nearer returns the offset that is nearer to this host's clock.
-func nearer(low, high time.Duration) time.Duration {
-	if low.Abs() < high.Abs() {
-		return low
-	}
-	return high
-}
+// Skewed reports whether this host's clock differs from the fleet's.
+func (c *Clock) Skewed() bool { return c.inner().Skewed() }

@@ -7,36 +7,41 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/cold"
+	"github.com/tierq/tierq/host/internal/coldstart"
+	"github.com/tierq/tierq/host/internal/engine"
 	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/reconcile"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
 )
 
 // Cold is a host's stopped replicas (DESIGN.md#cold-shards). RaftHost's proposals and reads wake a cold replica by
 // themselves. Cold lets a caller look at one without a wake. Safe for concurrent use.
 type Cold struct {
-	engine *engine
-	notes  *notes
-	roster *fleetview.Roster
-	peers  *peer.Peers
-	waker  *waker
-	rouser *rouser
-	cooler *cooler
+	engine    *engine.Engine
+	store     *store.Store
+	summaries *coldstart.Summaries
+	roster    *fleetview.Roster
+	peers     *peer.Peers
+	waker     *coldstart.Waker
+	scheduler *coldstart.Scheduler
+	stopper   *reconcile.IdleStopper
 }
 
 // Cold returns the host's stopped replicas.
 func (h *RaftHost) Cold() *Cold { return h.cold }
 
 // On says whether idle shards stop, and new shards wait for their first use.
-func (c *Cold) On() bool { return c.notes.on() }
+func (c *Cold) On() bool { return c.summaries.On() }
 
 // Is says whether this host's full replica of a shard is stopped or unborn, and would start for a call.
 func (c *Cold) Is(shard uint64) bool {
 	if _, runs := c.engine.SelfReplica(shard); runs || !c.On() {
 		return false
 	}
-	_, r, ok := c.notes.own(shard)
-	note, known := c.notes.Get(shard)
+	_, r, ok := c.summaries.Own(shard)
+	note, known := c.summaries.Get(shard)
 	return ok && r.Birth != catalog.BirthWitness && (note.Cold || !known)
 }
 
@@ -55,19 +60,19 @@ func (c *Cold) Rests(shard uint64) bool {
 // Wake starts this host's full replica of a shard if it is cold, and waits briefly for a leader. A replica that runs
 // does not go cold within the next second. Wake returns nil also if the host has no such replica, or cannot start it.
 // Its errors have EffectNone: BACKPRESSURE beyond the host's bounds, and NO_LEADER while too many hosts are down.
-func (c *Cold) Wake(ctx context.Context, shard uint64) error { return c.waker.await(ctx, shard) }
+func (c *Cold) Wake(ctx context.Context, shard uint64) error { return c.waker.Await(ctx, shard) }
 
 // Touch is Wake for a caller that cannot wait. It wakes nothing, and returns false unless the replica runs.
-func (c *Cold) Touch(shard uint64) bool { return c.waker.touch(shard) }
+func (c *Cold) Touch(shard uint64) bool { return c.waker.Touch(shard) }
 
 // Note returns the report of this host's cold full replica. An unborn replica has an empty one. ok is false if the
 // replica runs or wakes, or must run before anything is known of it.
 func (c *Cold) Note(shard uint64) (_ peer.ShardReport, ok bool) {
-	if !c.Is(shard) || c.waker.underWay(shard) != nil {
+	if !c.Is(shard) || c.waker.Waking(shard) {
 		return peer.ShardReport{}, false
 	}
-	p, r, _ := c.notes.own(shard)
-	if note, ok := c.notes.of(shard, r); ok {
+	p, r, _ := c.summaries.Own(shard)
+	if note, ok := c.summaries.Of(shard, r); ok {
 		return note.ShardReport, true
 	}
 	return peer.ShardReport{Shard: shard, Replica: uint64(r.ID), Cold: true}, p.Unborn()
@@ -75,15 +80,15 @@ func (c *Cold) Note(shard uint64) (_ peer.ShardReport, ok bool) {
 
 // Rested returns the applied index at which this host's replica last went cold; 0 if it has not.
 func (c *Cold) Rested(shard uint64) queue.Index {
-	note, _ := c.notes.Get(shard)
+	note, _ := c.summaries.Get(shard)
 	return queue.Index(note.Applied)
 }
 
 // Behind says whether another replica has reported more than this host's cold replica has.
 func (c *Cold) Behind(shard uint64) bool {
-	p, r, _ := c.notes.own(shard)
+	p, r, _ := c.summaries.Own(shard)
 	note, _ := c.Note(shard)
-	return lagsBehind(c.roster, p, r, cold.Note{ShardReport: note})
+	return coldstart.LagsBehind(c.roster, p, r, cold.Note{ShardReport: note})
 }
 
 // Copies counts the full replicas on hosts that are up and have all of a cold shard, as far as the reports tell.
@@ -103,7 +108,7 @@ func (c *Cold) Holders(shard uint64) (hosts []uint64, applied uint64) {
 	p, _ := c.roster.Placement(shard)
 	var newest peer.ShardReport
 	for _, r := range p.Replicas {
-		if !isFullVoter(r) {
+		if !fleetview.IsFullVoter(r) {
 			continue
 		}
 		got, _ := c.roster.Reported(r.HostID, shard)
@@ -128,7 +133,7 @@ const unbornShard = math.MaxUint64 - 1
 // takes a snapshot and goes on afterwards. Read returns false, and calls nothing, if Note would, or if the state does
 // not open. A wake then finds the reason.
 func (c *Cold) Read(shard uint64, read func(*queue.QueueStateMachine)) bool {
-	defer c.notes.Pin(shard)()
+	defer c.summaries.Pin(shard)()
 	note, ok := c.Note(shard)
 	if !ok {
 		return false
@@ -136,7 +141,7 @@ func (c *Cold) Read(shard uint64, read func(*queue.QueueStateMachine)) bool {
 	if note.LastIndex == 0 {
 		shard = unbornShard
 	}
-	handle, err := c.notes.states.store.Shard(shard)
+	handle, err := c.store.Shard(shard)
 	if err != nil {
 		return false
 	}
@@ -156,8 +161,8 @@ func (c *Cold) Confirm(ctx context.Context, shard uint64) (current bool, err err
 	if !ok {
 		return false, nil
 	}
-	p, own, _ := c.notes.own(shard)
-	ctx, cancel := c.engine.deadline(ctx)
+	p, own, _ := c.summaries.Own(shard)
+	ctx, cancel := c.engine.Deadline(ctx)
 	defer cancel()
 	type answer struct {
 		from queue.ReplicaID
@@ -178,7 +183,7 @@ func (c *Cold) Confirm(ctx context.Context, shard uint64) (current bool, err err
 	level := []queue.ReplicaID{own.ID}
 	for !p.Majority(func(r catalog.Replica) bool { return slices.Contains(level, r.ID) }) {
 		if asked--; asked < 0 {
-			return false, noLeader(shard, err)
+			return false, engine.NoLeader(shard, err)
 		}
 		a := <-answers
 		if a.err == nil && fleetview.CompareLogs(a.last, note) > 0 {
@@ -194,14 +199,13 @@ func (c *Cold) Confirm(ctx context.Context, shard uint64) (current bool, err err
 }
 
 // DamagedTables counts the store's tables in which damage was met since the host's start.
-func (c *Cold) DamagedTables() int { return c.notes.states.store.DamagedTables() }
+func (c *Cold) DamagedTables() int { return c.store.DamagedTables() }
 
 // Warm returns the shards that have a running replica here, or on a host that is alive, ascending.
 func (c *Cold) Warm() (shards []uint64) {
-	c.engine.replicas.Range(func(shard, _ any) bool {
-		shards = append(shards, shard.(uint64))
-		return true
-	})
+	for run := range c.engine.Replicas() {
+		shards = append(shards, run.Shard)
+	}
 	for _, hostID := range c.roster.Others() {
 		if alive, _ := c.roster.Alive(hostID); alive {
 			shards = append(shards, c.peers.Running(hostID)...)
@@ -217,12 +221,12 @@ func (c *Cold) CatchingUp(hostID uint64) (replicas int, known bool) {
 	if hostID != c.roster.Self() {
 		return c.peers.ColdBehind(hostID)
 	}
-	known = c.notes.listed.Load() && !c.notes.hasNews()
+	known = c.summaries.Current()
 	for _, other := range c.roster.Others() {
 		_, whole := c.peers.ColdBehind(other)
 		known = known && (whole || !c.roster.Up(other))
 	}
-	return c.notes.Behind() + int(c.rouser.underWay.Load()), known
+	return c.summaries.Behind() + c.scheduler.UnderWay(), known
 }
 
 // ColdStats counts a host's replicas, witnesses and the catalog's included.
@@ -236,10 +240,8 @@ type ColdStats struct {
 
 // Stats returns the counts of now.
 func (c *Cold) Stats() ColdStats {
-	s := ColdStats{
-		Running: c.engine.count(), Behind: c.notes.Behind(),
-		Woken: c.waker.woken.Load(), Cooled: c.cooler.cooled.Load(), Refused: c.waker.refused.Load(),
-	}
+	s := ColdStats{Running: c.engine.Count(), Behind: c.summaries.Behind(), Cooled: c.stopper.Stopped()}
+	s.Woken, s.Refused = c.waker.Counts()
 	if c.On() {
 		s.Cold = max(c.roster.Catalog().Load()[c.roster.Self()]-s.Running, 0)
 	}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -19,6 +18,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/diskspace"
+	"github.com/tierq/tierq/host/internal/transport"
 	"github.com/tierq/tierq/internal/bootclock"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs"
@@ -363,8 +363,8 @@ func (h *HostSpec) validate() error {
 	if len(h.Domain) > catalog.MaxDomainBytes {
 		return fmt.Errorf("HostSpec.Domain: host %d: the domain is longer than %d bytes", h.ID, catalog.MaxDomainBytes)
 	}
-	return errors.Join(inField("HostSpec.RaftAddr", checkAddress(h.ID, "Raft", h.RaftAddr)),
-		inField("HostSpec.PeerAddr", checkAddress(h.ID, "peer", h.PeerAddr)))
+	return errors.Join(inField("HostSpec.RaftAddr", transport.CheckAddress(h.ID, "Raft", h.RaftAddr)),
+		inField("HostSpec.PeerAddr", transport.CheckAddress(h.ID, "peer", h.PeerAddr)))
 }
 
 // inField puts a field's name before an error, if there is one.
@@ -373,18 +373,6 @@ func inField(name string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", name, err)
-}
-
-// checkAddress accepts host:port with a port from 1.
-func checkAddress(hostID uint64, what, address string) error {
-	name, port, err := net.SplitHostPort(address)
-	if err != nil || name == "" {
-		return fmt.Errorf("host %d: the %s address %q is not host:port", hostID, what, address)
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return fmt.Errorf("host %d: the port of the %s address %q is not in 1 to 65535", hostID, what, address)
-	}
-	return nil
 }
 
 func (c *Config) self() (HostSpec, bool) { return c.host(c.HostID) }

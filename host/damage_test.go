@@ -66,11 +66,11 @@ func testDamagedStore(t *testing.T) {
 		f.settled(shard)
 	}
 	f.fill(a, "alpha-body")
-	f.hosts[2].storage.states.store.Sync()
+	f.hosts[2].storage.Store.Sync()
 	f.fill(b, "beta-body")
 	f.equal(a, 1, 2)
 	f.equal(b, 1, 2)
-	f.hosts[2].storage.states.store.Sync()
+	f.hosts[2].storage.Store.Sync()
 	f.stop(2)
 
 	// A flipped byte in the middle of a body of shard a.

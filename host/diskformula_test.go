@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/internal/storage"
 )
 
 // TestDiskFormula holds the manual's formula and table, the defaults of a host, and the chart's volume together.
@@ -32,14 +34,14 @@ func TestDiskFormula(t *testing.T) {
 	var defaults Config
 	defaults.EnsureDefaults()
 	backlogOf := func(diskGiB float64) string {
-		bound := newLogBound(0, uint64(diskGiB*gib))
-		files := 2*int64(bound) + 4*bound.segmentBytes() // as much garbage as entries, and four empty segments
-		require.GreaterOrEqual(t, factors[1]*float64(bound), float64(files+fullReserveBytes))
+		bound := storage.NewLogBound(0, uint64(diskGiB*gib))
+		files := 2*int64(bound) + 4*bound.SegmentBytes() // as much garbage as entries, and four empty segments
+		require.GreaterOrEqual(t, factors[1]*float64(bound), float64(files+storage.FullReserveBytes))
 		rest := diskGiB*gib - factors[1]*float64(bound) - float64(defaults.LowSpaceBytes)
 		return fmt.Sprintf("%.1f", rest/factors[0]/gib)
 	}
 	for _, row := range find(page, `(?m)^\| (\d+) GiB[^|]* \| (\d+) MiB \| ([\d.]+) GiB \|`) {
-		require.EqualValues(t, newLogBound(0, uint64(row[0]*gib))>>20, row[1], "a disk of %v GiB", row[0])
+		require.EqualValues(t, storage.NewLogBound(0, uint64(row[0]*gib))>>20, row[1], "a disk of %v GiB", row[0])
 		require.Equal(t, backlogOf(row[0]), fmt.Sprintf("%.1f", row[2]), "a disk of %v GiB", row[0])
 	}
 	volume := find(chart, `a backlog of ([\d.]+) GiB.*\n\s*storage: \{size: (\d+)Gi`)[0]

@@ -29,7 +29,7 @@ func TestDiskReadingOfFullHostsAndWitness(t *testing.T) {
 func TestDiskReadingOfWhatIsNotKnown(t *testing.T) {
 	read := func(u diskspace.Usage, err error) DiskReading {
 		h := newRaftHost(Config{diskUsage: func() (diskspace.Usage, error) { return u, err }})
-		h.storage.disk.low.Store(true)
+		setLowDisk(h, true)
 		return h.DiskReading()
 	}
 	require.Equal(t, DiskReading{FreeBytes: 1, TotalBytes: 9, Low: true}, read(diskspace.Usage{Free: 1, Total: 9}, nil))

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -26,8 +24,8 @@ func testWitnessCatchesUpWithoutATempDir(t *testing.T) {
 	f.stop(witnessHost)
 	l.publish(8, 1<<20)
 	eventually(t, "no log reaches the witness", func() bool {
-		return l.writer.engine.raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.writer.HostID()))) > had.Last+4 &&
-			f.hosts[l.follower].engine.raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.follower))) > had.Last+4
+		return l.writer.engine.RaftLog().FirstEntry(l.shard, uint64(l.id(l.writer.HostID()))) > had.Last+4 &&
+			f.hosts[l.follower].engine.RaftLog().FirstEntry(l.shard, uint64(l.id(l.follower))) > had.Last+4
 	})
 	f.start(witnessHost)
 	want, _ := l.writer.LogMarks(l.shard)
@@ -37,18 +35,4 @@ func testWitnessCatchesUpWithoutATempDir(t *testing.T) {
 	})
 	f.stop(l.follower)
 	l.publish(1, 1)
-}
-
-func TestWitnessSnapshotIsGoneAfterItsReading(t *testing.T) {
-	fs := newEngineFS(t.TempDir())
-	path := fs.PathJoin(os.TempDir(), witnessSnapshotName+"1")
-	written, err := fs.Create(path)
-	require.NoError(t, err)
-	require.NoError(t, written.Close())
-	read, err := fs.Open(path)
-	require.NoError(t, err)
-	require.NoError(t, read.Close())
-	left, err := fs.memory.List(memoryDir)
-	require.NoError(t, err)
-	require.Empty(t, left)
 }

@@ -42,7 +42,7 @@ func testEngineSeriesFollowTheReplica(t *testing.T) {
 		var replica uint64
 		eventually(t, "the gauges show the running replica", func() bool {
 			id, _ := f.hosts[1].SelfReplica(catalog.ShardID)
-			leader, term := f.hosts[1].engine.ownLeader(catalog.ShardID)
+			leader, term := f.hosts[1].engine.OwnLeader(catalog.ShardID)
 			replica = uint64(id)
 			series := engineSeries(t, replica)
 			return leader != 0 && series["has_leader"] == 1 && series["term"] == float64(term)

@@ -12,6 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/hosttest"
+	"github.com/tierq/tierq/host/internal/lifecycle"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -22,23 +25,23 @@ func TestFirstLog(t *testing.T) { fleettest.Run(t, testFirstLog) }
 func testFirstLog(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
-	own, _, err := f.hosts[1].engine.raftLog.Load().IterateEntries(nil, 0, catalog.ShardID, 1, 1, 3, 1<<20)
+	own, _, err := f.hosts[1].engine.RaftLog().IterateEntries(nil, 0, catalog.ShardID, 1, 1, 3, 1<<20)
 	require.NoError(t, err)
 	p, _ := f.hosts[1].roster.Placement(catalog.ShardID)
-	require.Nil(t, firstLog(p))
+	require.Nil(t, lifecycle.FirstLog(p))
 
 	p.Shard = catalog.FirstQueueShard
 	p.Replicas = append(slices.Clone(p.Replicas), catalog.Replica{ID: 4, HostID: 4, Birth: catalog.BirthWitness})
 	p.Replicas[2].State = catalog.ReplicaRemoved
-	entries := firstLog(p)
+	entries := lifecycle.FirstLog(p)
 	require.Len(t, entries, 3)
 	require.Equal(t, own, entries[:2])
 	require.Equal(t, "08001003180322243734363936353732"+"2d373130302d383030302d383030302d3030303030303030303030332801",
 		hex.EncodeToString(entries[2].Cmd))
 
 	p.Replicas[1].Birth = catalog.BirthNonVoting
-	require.Nil(t, firstLog(p), "a single server's shard that has grown")
-	require.Nil(t, firstLog(threeFull()))
+	require.Nil(t, lifecycle.FirstLog(p), "a single server's shard that has grown")
+	require.Nil(t, lifecycle.FirstLog(hosttest.ThreeFull()))
 }
 
 // birthWatch sees the messages of queues' shards. It loses those that a test names, and fails the test if a term has
@@ -113,7 +116,7 @@ func bornInAnOutage(t *testing.T) *outageBirths {
 	b.write(1, b.written)
 	eventually(t, "the log is cut", func() bool {
 		b.write(1, b.cut)
-		state, err := b.hosts[1].engine.raftLog.Load().ReadRaftState(b.cut, b.replicaOn(b.cut, 1), 0)
+		state, err := b.hosts[1].engine.RaftLog().ReadRaftState(b.cut, b.replicaOn(b.cut, 1), 0)
 		return err == nil && state.FirstIndex > 4
 	})
 
@@ -156,9 +159,9 @@ func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
 			b.beforeStart = func(h *RaftHost) {
 				for _, shard := range b.all() {
 					if p, _ := b.hosts[1].roster.Placement(shard); entries == 2 {
-						require.NoError(t, h.engine.raftLog.Load().SaveRaftState([]raftpb.Update{{
-							ShardID: shard, ReplicaID: b.replicaOn(shard, 2), EntriesToSave: firstLog(p)[:2],
-							State: raftpb.State{Term: bootstrapTerm, Commit: 2},
+						require.NoError(t, h.engine.RaftLog().SaveRaftState([]raftpb.Update{{
+							ShardID: shard, ReplicaID: b.replicaOn(shard, 2), EntriesToSave: lifecycle.FirstLog(p)[:2],
+							State: raftpb.State{Term: engine.BootstrapTerm, Commit: 2},
 						}}, 0))
 					}
 				}
@@ -168,7 +171,7 @@ func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
 				eventually(t, "host 2 campaigns in vain", func() bool {
 					return w.locked(func() bool { return w.asked[shard] > 1 && (w.refused[shard] || entries == 2) })
 				})
-				leader, _ := b.hosts[2].engine.ownLeader(shard)
+				leader, _ := b.hosts[2].engine.OwnLeader(shard)
 				require.Zero(t, leader)
 			}
 			if entries == 3 { // Nothing was committed there, so host 2 and the witness may begin.

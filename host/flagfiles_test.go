@@ -24,12 +24,14 @@ func testTornFlagFiles(t *testing.T) {
 	dir := filepath.Join(f.config(1).DataDir, datadir.RaftDir)
 	paths := []string{filepath.Join(dir, "dragonboat.ds"), filepath.Join(dir, "NODEHOST.ID")}
 
+	const checksumBytes = 8
+
 	// A host without replicas makes the files anew.
 	openAndClose()
 	for _, path := range paths {
 		whole, err := os.ReadFile(path)
 		require.NoError(t, err)
-		for _, torn := range [][]byte{nil, make([]byte, len(whole)), whole[:statusHashBytes], whole[:len(whole)-1]} {
+		for _, torn := range [][]byte{nil, make([]byte, len(whole)), whole[:checksumBytes], whole[:len(whole)-1]} {
 			require.NoError(t, os.WriteFile(path, torn, 0o600))
 			openAndClose()
 			got, err := os.ReadFile(path)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/lni/dragonboat/v4/raftpb"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/hosttest"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -26,15 +28,16 @@ func traces(h *RaftHost) (found []string) {
 	for _, shard := range h.Catalog().ShardsOf(h.HostID()) {
 		note("catalog", shard)
 	}
-	for _, key := range h.storage.journal.Where(func(replicaKey, datadir.ReplicaRecord) bool { return true }) {
+	for _, key := range h.storage.Journal.Where(func(datadir.ReplicaKey, datadir.ReplicaRecord) bool { return true }) {
 		note("journal", key.Shard)
 	}
-	h.engine.registry.mu.RLock()
-	for replica := range h.engine.registry.replicas {
-		note("registry", replica)
+	mu := hosttest.Field[sync.RWMutex](h.engine.Registry(), "mu")
+	mu.RLock()
+	for shard := range *hosttest.Field[map[uint64]map[uint64]uint64](h.engine.Registry(), "replicas") {
+		note("registry", shard)
 	}
-	h.engine.registry.mu.RUnlock()
-	parts, _ := fs.Glob(os.DirFS(string(h.storage.disk.snapshotFiles())), "*/*/snapshot-part-*")
+	mu.RUnlock()
+	parts, _ := fs.Glob(os.DirFS(string(h.storage.Disk.SnapshotFiles())), "*/*/snapshot-part-*")
 	ofCatalog := func(part string) bool { return filepath.Base(part) == "snapshot-part-1" }
 	return append(found, slices.DeleteFunc(parts, ofCatalog)...)
 }
@@ -65,7 +68,7 @@ func testDeletedQueuesLeaveNothing(t *testing.T) {
 	awaitNothing()
 
 	shard := queues[0].Shards[0]
-	receive := f.hosts[2].transports.inbound.chunks(func(raftpb.Chunk) bool { return true })
+	receive := f.hosts[2].transport.Receiver.Chunks(func(raftpb.Chunk) bool { return true })
 	require.False(t, receive(raftpb.Chunk{ShardID: shard, ReplicaID: 2, From: 1, Index: 9, ChunkCount: 2, FileSize: 1}))
 
 	f.stop(3)
@@ -74,7 +77,7 @@ func testDeletedQueuesLeaveNothing(t *testing.T) {
 	j, err := datadir.OpenJournal(dir, false)
 	require.NoError(t, err)
 	for i := range uint64(300) { // as after many more deletions
-		require.NoError(t, j.Record(replicaKey{Shard: shard, Replica: 100 + i}, datadir.StepUp, 0))
+		require.NoError(t, j.Record(datadir.ReplicaKey{Shard: shard, Replica: 100 + i}, datadir.StepUp, 0))
 	}
 	for _, key := range j.Without(f.hosts[1].Catalog().Forgotten) {
 		j.Forget(key)

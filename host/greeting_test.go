@@ -96,7 +96,7 @@ func TestAddressLeadsElsewhereForAWhile(t *testing.T) {
 
 			raft.to.Store(raftAt)
 			peer.to.Store(peerAt)
-			eventually(t, "host 2 answers", func() bool { return one.peers.Answers(2) && h.sleep.pulses.arrive(1) })
+			eventually(t, "host 2 answers", func() bool { return one.peers.Answers(2) && h.quiescer.Heartbeats.Arrive(1) })
 			f.awaitCut()
 			f.enqueue(f.leader(shard), shard)
 			eventually(t, "two copies", func() bool { return f.leader(shard).InSync(shard) == 2 })

@@ -4,15 +4,26 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/internal/bootstrap"
+	"github.com/tierq/tierq/host/internal/catchup"
+	"github.com/tierq/tierq/host/internal/clock"
+	"github.com/tierq/tierq/host/internal/election"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/env"
 	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/lifecycle"
 	"github.com/tierq/tierq/host/internal/moves"
 	"github.com/tierq/tierq/host/internal/quarantine"
+	"github.com/tierq/tierq/host/internal/quiesce"
+	"github.com/tierq/tierq/host/internal/reconcile"
+	"github.com/tierq/tierq/host/internal/storage"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/internal/tracker"
+	"github.com/tierq/tierq/host/internal/transport"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/network"
 )
@@ -24,44 +35,40 @@ import (
 // host where its callbacks find it, and register its services on Peers.
 type RaftHost struct {
 	// The host only opens and closes its parts, and passes calls on to them (DESIGN.md#parts).
-	service
+	cfg   *Config // never changes
+	log   *zap.Logger
+	tasks *task.Group
+	env   *env.Env // what all parts share; log and tasks are its own
 	start func()
 	close func() error
 
 	// Made by newRaftHost.
 	status  *fleetview.Status
-	engine  *engine
-	storage *storage
+	engine  *engine.Engine
+	storage *storage.Storage
 
 	// Made by wire, once the data directory is read and the peer port is bound.
-	peers      *peer.Peers
-	clock      *Clock
-	roster     *fleetview.Roster
-	catalog    *fleetview.Client
-	joiner     *bootstrap.Joiner
-	standings  *quarantine.Table
-	copies     *copies
-	sleep      *sleep
-	monitor    *monitor
-	endings    *endings
-	handover   *handover
-	transports *transports
-	troubles   *troubles
-	planner    *moves.Planner
-	isolation  *isolation
-	cutter     *logCutter
-	runner     *runner
-	catchUp    *catchUp
-	reconciler *reconciler
-	cold       *Cold
-}
-
-// service is what every part of a host has.
-type service struct {
-	cfg       *Config // never changes
-	log       *zap.Logger
-	tasks     *task.Group
-	reconcile task.Signal // asks the reconciler for a round
+	peers         *peer.Peers
+	clock         *clock.Clock
+	roster        *fleetview.Roster
+	catalog       *fleetview.Client
+	joiner        *bootstrap.Joiner
+	standings     *quarantine.Table
+	tracker       *tracker.Tracker
+	quiescer      *quiesce.Quiescer
+	monitor       *monitor
+	crashes       *election.CrashDetector
+	firstElection *election.FirstElection
+	transfer      *election.LeaderTransfer
+	transport     *transport.Factory
+	failures      *lifecycle.Failures
+	planner       *moves.Planner
+	isolation     *lifecycle.Isolation
+	compactor     *lifecycle.Compactor
+	runner        *lifecycle.Runner
+	catchUp       *catchup.Manager
+	reconciler    *reconcile.Reconciler
+	cold          *Cold
 }
 
 // Open opens the data directory of a host. Each of its errors is one line that says what to do, and leaves nothing
@@ -72,11 +79,11 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 		return nil, err
 	}
 	h := newRaftHost(cfg)
-	residents.add(h.engine.resident)
+	h.engine.Register(h.storage.Identity.Fleet)
 	defer func() {
 		if err != nil {
-			tellRefusal(h.peers, err)
-			err = errors.Join(explainFullDisk(err, cfg.DataDir), h.release())
+			storage.TellRefusal(h.peers, err)
+			err = errors.Join(storage.ExplainFullDisk(err, cfg.DataDir), h.release())
 		}
 	}()
 	if err := h.openParts(); err != nil {
@@ -85,35 +92,21 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 	if err := errors.Join(h.joiner.CheckFleet(h.tasks.Context()), h.joiner.CheckAlone(h.tasks.Context())); err != nil {
 		return nil, err
 	}
-	h.isolation.enforce()
-	recovery := logRecovery{storage: h.storage, engine: h.engine, peers: h.peers, joiner: h.joiner}
-	return h, recovery.openEngine(engineHooks{
-		raftEvents:   &raftEvents{h},
-		systemEvents: &systemEvents{h},
-		transports:   h.transports,
-		segmentBytes: h.storage.disk.logBound().segmentBytes(),
-		isFull:       h.roster.IsFull,
-		needed:       h.copies.needed,
-		onLastEntry:  h.runner.lastEntry,
-		onSpace:      h.storage.disk.onSpace,
-		onDamage:     h.storage.suspectLog,
-	})
-}
-
-// newRaftHost makes the parts that need no peer port. It touches no file.
-func newRaftHost(cfg Config) *RaftHost {
-	s := service{cfg: &cfg, log: cfg.Logger, tasks: task.NewGroup(), reconcile: task.NewSignal()}
-	h := &RaftHost{service: s, status: fleetview.NewStatus(s.log, s.tasks), engine: newEngine(s)}
-	h.storage = newStorage(s, h.status, h.engine.registry.SetHost)
-	h.engine.resident = &resident{log: s.log, fleet: h.storage.identity.Fleet}
-	h.start, h.close = sync.OnceFunc(h.startTasks), sync.OnceValue(h.release)
-	return h
+	h.isolation.Enforce()
+	return h, h.storage.OpenEngine(h.engine, engine.Hooks{
+		RaftEvents:   &raftEvents{h},
+		SystemEvents: &systemEvents{h},
+		Transports:   h.transport,
+		IsFull:       h.roster.IsFull,
+		Needed:       h.tracker.FollowersNeeded,
+		OnLastEntry:  h.runner.OnLastEntry,
+	}, h.peers, h.joiner)
 }
 
 // openParts reads the data directory, binds the peer port, and makes all parts. The engine stays closed.
 func (h *RaftHost) openParts() error {
-	err := h.storage.open(func(inBlock func(shard uint64) bool, repair func() error) error {
-		return h.isolation.guardRepair(inBlock, repair)
+	err := h.storage.Open(func(inBlock func(shard uint64) bool, repair func() error) error {
+		return h.isolation.GuardRepair(inBlock, repair)
 	})
 	if err != nil {
 		return err
@@ -123,7 +116,7 @@ func (h *RaftHost) openParts() error {
 		self, _ := h.cfg.self()
 		address := cmp.Or(h.cfg.PeerListen, self.PeerAddr)
 		if listener, err = network.Listen(address); err != nil {
-			return inUse("peer", address, err)
+			return engine.BindError("peer", address, err)
 		}
 	}
 	wire(h, listener)
@@ -135,34 +128,34 @@ func (h *RaftHost) openParts() error {
 func (h *RaftHost) Start() { h.start() }
 
 func (h *RaftHost) startTasks() {
-	h.cold.waker.open()
+	h.cold.waker.Open()
 	h.peers.Start()
 	h.tasks.Go(h.joiner.Run)
 	h.tasks.Go(h.catalog.Follow)
-	h.tasks.Go(h.troubles.run)
-	h.tasks.Go(h.troubles.blameDamage)
-	h.tasks.Go(h.reconciler.run)
-	h.tasks.Go(h.reconciler.forgetShards)
+	h.tasks.Go(h.failures.Run)
+	h.tasks.Go(h.failures.ScrubOnFault)
+	h.tasks.Go(h.reconciler.Run)
+	h.tasks.Go(h.reconciler.ForgetShards)
 	h.tasks.Go(func(ctx context.Context) {
 		h.roster.FindHosts(ctx, func() {
-			h.handover.relieveLeaders()
+			h.transfer.TakeFromUnreachable()
 			h.planner.Watch.Look()
 		})
 	})
-	h.tasks.Go(h.endings.run)
-	h.tasks.Go(h.transports.inbound.run)
-	h.tasks.Go(h.storage.disk.keepReserve)
-	h.tasks.Go(h.cutter.trim)
-	h.tasks.Go(func(ctx context.Context) { h.storage.lineage.keep(ctx, h.storage.cache, h.peers) })
-	h.tasks.Go(h.storage.freeDamagedLogs)
-	h.tasks.Go(h.isolation.run)
-	h.tasks.Go(h.catchUp.run)
+	h.tasks.Go(h.crashes.Run)
+	h.tasks.Go(h.transport.Receiver.Run)
+	h.tasks.Go(h.storage.Disk.KeepReserve)
+	h.tasks.Go(h.compactor.Run)
+	h.tasks.Go(func(ctx context.Context) { h.storage.Lineage.Run(ctx, h.storage.Cache, h.peers) })
+	h.tasks.Go(h.storage.FreeDamagedLogs)
+	h.tasks.Go(h.isolation.Run)
+	h.tasks.Go(h.catchUp.Run)
 	h.tasks.Go(h.monitor.run)
-	h.tasks.Go(func(ctx context.Context) { h.clock.keepRecord(ctx, h.cfg.DataDir, h.log) })
-	h.tasks.Go(h.sleep.watch)
-	h.tasks.Go(h.sleep.pulses.run)
-	h.tasks.Go(h.cold.cooler.run)
-	h.tasks.Go(h.cold.rouser.run)
+	h.tasks.Go(func(ctx context.Context) { h.clock.Record(ctx, h.cfg.DataDir, h.log) })
+	h.tasks.Go(h.quiescer.Watch)
+	h.tasks.Go(h.quiescer.Heartbeats.Run)
+	h.tasks.Go(h.cold.stopper.Run)
+	h.tasks.Go(h.cold.scheduler.Run)
 }
 
 // Close stops the host's replicas and releases everything. It may be called more than once, and before Start.
@@ -170,26 +163,25 @@ func (h *RaftHost) Close() error { return h.close() }
 
 // release closes what is open. The background work ends before the engine, because that work calls the engine.
 func (h *RaftHost) release() (err error) {
-	defer residents.remove(h.engine.resident)
+	defer h.engine.Unregister()
 	h.tasks.Stop()
-	h.engine.catalogMachine.Release()
+	h.engine.Catalog.Release()
 	if h.peers != nil {
 		err = h.peers.Close()
 	}
-	h.engine.awaitTasks()
-	if h.engine.nodeHost != nil {
-		h.runner.stopAll()
-		h.engine.gate.close()
-		h.engine.nodeHost.Close()
+	h.engine.AwaitTasks()
+	if h.engine.IsOpen() {
+		h.runner.StopAll()
+		h.engine.Close()
 	}
-	return errors.Join(err, h.storage.close())
+	return errors.Join(err, h.storage.Close())
 }
 
 // HostID returns this host's id.
 func (h *RaftHost) HostID() uint64 { return h.cfg.HostID }
 
 // Clock returns this host's time.
-func (h *RaftHost) Clock() *Clock { return h.clock }
+func (h *RaftHost) Clock() *Clock { return (*Clock)(h.clock) }
 
 // Peers returns the host's side of the peer API, on which other packages register their services before Start.
 func (h *RaftHost) Peers() *peer.Peers { return h.peers }
@@ -205,3 +197,7 @@ func (h *RaftHost) Refused() <-chan struct{} { return h.status.Refused() }
 
 // Refusal is valid once Refused is closed.
 func (h *RaftHost) Refusal() error { return h.status.Refusal() }
+
+// EngineGatherer returns the engine's series for this host's metrics page. It has none while a host of another fleet is
+// open in the process: the series name shards and replicas but no fleet, so they would show the other fleet's state.
+func (h *RaftHost) EngineGatherer() prometheus.Gatherer { return h.engine.Gatherer() }

@@ -10,7 +10,7 @@ import (
 // The methods of RaftHost that concern this host's disk.
 
 // SpaceIsLow says whether this host's disk is nearly full.
-func (h *RaftHost) SpaceIsLow() bool { return h.storage.disk.low.Load() }
+func (h *RaftHost) SpaceIsLow() bool { return h.storage.Disk.IsLow() }
 
 // LowSpace names a host of a shard's full replicas whose disk is nearly full; 0 if there is none that is heard of. What
 // adds to a shard must wait then, what takes away from it may go on (G9). A witness keeps no bodies and does not count.
@@ -20,18 +20,18 @@ func (h *RaftHost) LowSpace(shard uint64) (hostID uint64) { return h.roster.LowS
 // publishes. It is time then to remove what nobody wants.
 func (h *RaftHost) SpaceIsShort(hostID uint64) bool {
 	spare, told := h.roster.Spare(hostID)
-	return told && spare < h.storage.cfg.LowSpaceBytes/2
+	return told && spare < h.cfg.LowSpaceBytes/2
 }
 
 // DiskReading reads the state of this host's disk, on a full host or a witness. It costs one statfs, and takes no lock
 // that a write or a sync holds. Safe for concurrent use, also after Close.
 func (h *RaftHost) DiskReading() DiskReading {
 	r := DiskReading{Low: h.SpaceIsLow()}
-	if u, err := h.storage.disk.usage(); err == nil && u.Total > 0 {
+	if u, err := h.storage.Disk.Usage(); err == nil && u.Total > 0 {
 		r.FreeBytes, r.TotalBytes = u.Free, u.Total
 		r.FreeInodes, r.TotalInodes, r.LacksInodes = u.FreeInodes, u.Inodes, u.LacksInodes()
 	}
-	if l := h.engine.raftLog.Load(); l != nil {
+	if l := h.engine.RaftLog(); l != nil {
 		r.SyncTime, r.SyncKnown = l.SyncTime()
 	}
 	return r
@@ -39,21 +39,20 @@ func (h *RaftHost) DiskReading() DiskReading {
 
 // StoreHealth says whether this host's store keeps up with its writers. It returns false on a witness host.
 func (h *RaftHost) StoreHealth() (store.Health, bool) {
-	if h.storage.states == nil {
+	if h.storage.Store == nil {
 		return store.Health{}, false
 	}
-	return h.storage.states.store.Health(), true
+	return h.storage.Store.Health(), true
 }
 
 // LiveBytes sums what this host's running full replicas store, as the byte quota counts it.
 func (h *RaftHost) LiveBytes() (n uint64) {
-	h.engine.replicas.Range(func(_, v any) bool {
-		if reader, ok := v.(*running).state.get(); ok {
+	for run := range h.engine.Replicas() {
+		if reader, ok := run.State(); ok {
 			u := queue.UsageOf(reader)
 			n += u.Bytes + u.OverheadBytes
 		}
-		return true
-	})
+	}
 	return n
 }
 

@@ -91,7 +91,7 @@ func (h *RaftHost) DownHosts() (ids []uint64) { return h.roster.DownHosts() }
 
 // Ended counts the hosts that were found to have ended, and the elections that were begun for their shards.
 func (h *RaftHost) Ended() (hosts, elections uint64) {
-	return h.endings.ended.Load(), h.endings.hastened.Load()
+	return h.crashes.Counts()
 }
 
 // CutLinks returns the links of the whole fleet by which nothing arrives although both hosts run, by receiver and

@@ -57,7 +57,7 @@ func (h *RaftHost) PeerCut(hostID uint64) bool { return h.roster.PeerCut(hostID)
 // OwnLeader returns the host of the leader that this host's replica of a shard follows. Unlike Leader, it does not go
 // by reports.
 func (h *RaftHost) OwnLeader(shard uint64) (hostID uint64, ok bool) {
-	if leader, _ := h.engine.ownLeader(shard); leader != 0 {
+	if leader, _ := h.engine.OwnLeader(shard); leader != 0 {
 		return h.roster.HostOf(shard, leader)
 	}
 	return 0, false
@@ -65,8 +65,8 @@ func (h *RaftHost) OwnLeader(shard uint64) (hostID uint64, ok bool) {
 
 // SetStarved has the reports say whether the homes of this host's replica of a shard get no lease.
 func (h *RaftHost) SetStarved(shard uint64, starved bool) {
-	if run, err := h.engine.running(shard); err == nil {
-		run.starved.Store(starved)
+	if run, err := h.engine.FullReplica(shard); err == nil {
+		run.SetStarved(starved)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/storage"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
@@ -16,7 +17,7 @@ func (h *RaftHost) Standing(shard uint64, replica queue.ReplicaID) Standing {
 	s := h.standings.Of(shard).Of(replica)
 	return Standing{
 		Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed, Unproven: s.Unproven,
-		Serving: queue.ReplicaID(s.Serving), Index: s.Index, Reason: cleanReason(s.Reason),
+		Serving: queue.ReplicaID(s.Serving), Index: s.Index, Reason: storage.CleanReason(s.Reason),
 	}
 }
 
@@ -40,32 +41,31 @@ func (h *RaftHost) Halted(shard uint64) bool { return h.standings.Halted(shard) 
 //
 // The only error is NOT_REPLICA. If the mark cannot be written, the quarantine holds and the host tries again.
 func (h *RaftHost) Quarantine(shard uint64, replica queue.ReplicaID, index uint64, reason string, heal bool) error {
-	return h.isolation.quarantine(shard, replica, index, reason, heal)
+	return h.isolation.Quarantine(shard, replica, index, reason, heal)
 }
 
 // Dispute marks this host's replica as one side of an undecided difference. The shard is then served by one replica:
 // serving, while that replica can. A quarantine, or a dispute of a later index, stays. The mark is written as by
 // Quarantine.
 func (h *RaftHost) Dispute(shard uint64, replica queue.ReplicaID, index uint64, serving queue.ReplicaID) error {
-	return h.isolation.dispute(shard, replica, index, serving)
+	return h.isolation.Dispute(shard, replica, index, serving)
 }
 
 // EndDispute removes the dispute mark of this host's replica, if there is one. After an error the dispute stays.
 func (h *RaftHost) EndDispute(shard uint64) error {
-	_, err := h.isolation.lift(h.roster.Present(shard), func(s Standing) bool { return s.Disputed })
-	return err
+	return h.isolation.EndDispute(shard)
 }
 
 // Release lifts the quarantine of this host's replica, or waives its proof: the replica serves its state as it is. A
 // rebuild that has begun goes on. After an error the standing stays.
 func (h *RaftHost) Release(shard uint64) error {
-	return h.isolation.release(shard)
+	return h.isolation.Release(shard)
 }
 
 // Proven tells that this host's replica has agreed with another replica at index. After an error an unproven replica
 // stays unproven.
 func (h *RaftHost) Proven(shard uint64, replica queue.ReplicaID, index uint64) error {
-	return h.isolation.proven(shard, replica, index)
+	return h.isolation.Proven(shard, replica, index)
 }
 
 // Unproven returns the fleet's unproven replicas, by shard.
@@ -75,25 +75,25 @@ func (h *RaftHost) Unproven() (out []peer.StandingReport) { return h.standings.U
 // outlives the replica, and goes with its queue or when newer evidence needs the room. More than 1 MiB is refused with
 // STORAGE_HIGH_WATERMARK if the disk would be nearly full afterwards.
 func (h *RaftHost) SaveEvidence(shard uint64, replica queue.ReplicaID, data []byte) error {
-	return h.isolation.saveEvidence(shard, replica, data)
+	return h.isolation.SaveEvidence(shard, replica, data)
 }
 
 // Evidence returns the newest evidence that this host has of a shard, or nil.
-func (h *RaftHost) Evidence(shard uint64) ([]byte, error) { return h.isolation.dir.evidence(shard) }
+func (h *RaftHost) Evidence(shard uint64) ([]byte, error) { return h.storage.Verdicts.Evidence(shard) }
 
 // ReadFailed takes the error of a read of this host's replica, or nil. A damaged replica runs on, and leaves when
 // another replica can lead.
 func (h *RaftHost) ReadFailed(shard uint64, err error) {
-	h.troubles.readFailed(shard, err)
+	h.failures.ReadFailed(shard, err)
 }
 
 // Damaged returns this host's replicas whose state is damaged, by shard.
-func (h *RaftHost) Damaged() []peer.DamagedReplica { return h.troubles.damaged() }
+func (h *RaftHost) Damaged() []peer.DamagedReplica { return h.failures.Damaged() }
 
 // IsSource says whether this host's replica of a shard may give its records to another replica now.
 func (h *RaftHost) IsSource(shard uint64) bool {
 	_, runs := h.Reader(shard)
-	return runs && !h.Withheld(shard, h.cfg.HostID) && !hasShard(h.Damaged(), shard)
+	return runs && !h.Withheld(shard, h.cfg.HostID) && !h.failures.IsDamaged(shard)
 }
 
 // Listing returns the state of this host's full replica of a shard, the state's applied index, and the opaque anchor
@@ -104,17 +104,17 @@ func (h *RaftHost) IsSource(shard uint64) bool {
 func (h *RaftHost) Listing(
 	ctx context.Context, shard, minIndex uint64,
 ) (s *store.Snapshot, index uint64, anchor []byte, err error) {
-	return h.catchUp.listing(ctx, shard, minIndex)
+	return h.catchUp.Listing(ctx, shard, minIndex)
 }
 
 // Fetches returns the fleet's replicas that catch up beside Raft, as their hosts last reported, by shard and host.
 func (h *RaftHost) Fetches() (all []peer.FetchReport) {
-	return h.catchUp.fetches()
+	return h.catchUp.Fetches()
 }
 
 // CatchUpStats returns the present numbers.
 func (h *RaftHost) CatchUpStats() CatchUpStats {
-	return h.catchUp.stats()
+	return h.catchUp.Stats()
 }
 
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/engine"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -16,12 +17,12 @@ import (
 // The call takes no goroutine, so a pipeline waits for its oldest proposal. It begins the wake of a cold replica, and
 // answers NO_LEADER meanwhile.
 func (h *RaftHost) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
-	if k, err := h.cold.waker.forCall(shard); err != nil {
+	if waking, err := h.cold.waker.Begin(shard); err != nil {
 		return nil, err
-	} else if _, runs := h.engine.SelfReplica(shard); k != nil && !runs {
-		return nil, noLeader(shard, nil)
+	} else if _, runs := h.engine.SelfReplica(shard); waking && !runs {
+		return nil, engine.NoLeader(shard, nil)
 	}
-	return h.engine.proposeAsync(shard, cmd, timeout)
+	return h.engine.ProposeAsync(shard, cmd, timeout)
 }
 
 // Propose proposes a command and waits for its outcome, as ProposeAsync and Wait. Without a deadline in ctx, it has
@@ -30,16 +31,16 @@ func (h *RaftHost) Propose(ctx context.Context, shard uint64, cmd []byte) (queue
 	if err := h.cold.Wake(ctx, shard); err != nil {
 		return queue.Result{}, err
 	}
-	return h.engine.propose(ctx, shard, cmd)
+	return h.engine.Propose(ctx, shard, cmd)
 }
 
 // Time returns the present for a shard (DESIGN.md#clocks). The error is CLOCK_SKEW while this host's clock differs from
 // the fleet's.
-func (h *RaftHost) Time(shard uint64) (ShardTime, error) { return h.engine.timeOf(shard) }
+func (h *RaftHost) Time(shard uint64) (ShardTime, error) { return h.engine.Time(shard) }
 
 // Stamp returns the time for a shard's next command, which is the Stamp of Time.
 func (h *RaftHost) Stamp(shard uint64) (queue.Stamp, error) {
-	return h.engine.stamp(shard)
+	return h.engine.Stamp(shard)
 }
 
 // ReadIndex returns nil once a quorum has confirmed that this host's replica has applied everything that was committed
@@ -51,12 +52,12 @@ func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
 	if err := h.cold.Wake(ctx, shard); err != nil {
 		return err
 	}
-	return h.engine.readIndex(ctx, shard)
+	return h.engine.ReadIndex(ctx, shard)
 }
 
 // Reader returns the read side of this host's full replica of a queue's shard.
 func (h *RaftHost) Reader(shard uint64) (queue.Reader, bool) {
-	return h.engine.reader(shard)
+	return h.engine.Reader(shard)
 }
 
 // SelfReplica returns the id of this host's replica of a shard, full or witness, while it runs.
@@ -67,7 +68,7 @@ func (h *RaftHost) SelfReplica(shard uint64) (queue.ReplicaID, bool) {
 // LogMarks returns the marks of this host's replica at one moment. It returns false without a replica, and with a stock
 // log.
 func (h *RaftHost) LogMarks(shard uint64) (LogMarks, bool) {
-	return h.engine.logMarks(shard)
+	return h.engine.LogMarks(shard)
 }
 
 // Membership reads a shard's membership, linearizably, at this host's full replica.
@@ -75,7 +76,7 @@ func (h *RaftHost) Membership(ctx context.Context, shard uint64) (Membership, er
 	if err := h.cold.Wake(ctx, shard); err != nil {
 		return Membership{}, err
 	}
-	return h.engine.membership(ctx, shard)
+	return h.engine.Membership(ctx, shard)
 }
 
 // Leader returns the replica that leads a shard, and its host. This host's replica is asked first, and then the other
@@ -93,7 +94,7 @@ func (h *RaftHost) AwaitLeader(ctx context.Context, shard uint64) error {
 	if err := h.cold.Wake(ctx, shard); err != nil {
 		return err
 	}
-	return h.engine.awaitLeader(ctx, shard)
+	return h.engine.AwaitLeader(ctx, shard)
 }
 
 // TransferLeader asks for another leader of a shard that this host's replica leads or follows. It returns nil when this
@@ -103,7 +104,7 @@ func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.Re
 	if err := h.cold.Wake(ctx, shard); err != nil {
 		return err
 	}
-	return h.handover.transfer(ctx, shard, to)
+	return h.transfer.Transfer(ctx, shard, to)
 }
 
 // HandOver passes the lead of a shard from this host to another full replica, in one attempt. Proposals are refused for
@@ -112,13 +113,13 @@ func (h *RaftHost) HandOver(ctx context.Context, shard uint64, to queue.ReplicaI
 	if err := h.cold.Wake(ctx, shard); err != nil {
 		return err
 	}
-	return h.handover.once(ctx, shard, to)
+	return h.transfer.HandOver(ctx, shard, to)
 }
 
 // Drain passes the lead of all this host's shards to other live hosts, so that a stop does not interrupt them. It ends
 // with ctx, and returns how many shards this host still leads.
 func (h *RaftHost) Drain(ctx context.Context) (led int) {
-	return h.handover.drain(ctx)
+	return h.transfer.Drain(ctx)
 }
 
 // InSync returns how many full replicas of a shard that this host leads are in sync, this host's included.
@@ -127,33 +128,35 @@ func (h *RaftHost) InSync(shard uint64) int {
 	if h.cold.Is(shard) {
 		return min(h.cold.Copies(shard), 2)
 	}
-	return h.copies.allInSync(shard)
+	return h.tracker.InSync(shard)
 }
 
 // AwaitInSync is InSync, but waits up to a second for the first reports of a new shard's other full replicas.
 func (h *RaftHost) AwaitInSync(ctx context.Context, shard uint64) int {
-	return h.copies.awaitInSync(ctx, shard)
+	return h.tracker.AwaitInSync(ctx, shard)
 }
 
 // AwaitCopies waits until two full replicas have a committed entry of a shard that this host leads on disk, and returns
 // 2, or 1 as soon as no other full replica is in sync (G1). It returns at the latest when ctx ends.
 func (h *RaftHost) AwaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
-	return h.copies.awaitCopies(ctx, shard, index)
+	return h.tracker.AwaitCopies(ctx, shard, index)
 }
 
 // Asleep says whether this host's replica of a shard sleeps: it sends and expects no heartbeats. Any use wakes it.
 func (h *RaftHost) Asleep(shard uint64) bool {
-	v, ok := h.engine.replicas.Load(shard)
-	return ok && h.sleep.asleep(v.(*running))
+	run, ok := h.engine.Replica(shard)
+	return ok && h.quiescer.Asleep(run)
 }
 
 // Sleeping counts this host's replicas that sleep.
 func (h *RaftHost) Sleeping() (n int) {
-	h.engine.replicas.Range(func(_, v any) bool {
-		if h.sleep.asleep(v.(*running)) {
+	for run := range h.engine.Replicas() {
+		if h.quiescer.Asleep(run) {
 			n++
 		}
-		return true
-	})
+	}
 	return n
 }
+
+// Busy says whether this host has lately written, or started replicas, so much that its load may explain a late commit.
+func (h *RaftHost) Busy() bool { return h.engine.Busy() }

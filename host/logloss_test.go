@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -53,12 +52,12 @@ func testDamagedLogIsSetAside(t *testing.T) {
 			report, err := wal.Verify(aside)
 			require.NoError(t, err)
 			require.NotEmpty(t, report.Problems, "the evidence")
-			h.storage.disk.low.Store(true)
+			setLowDisk(h, true)
 			eventually(t, "a full disk frees the evidence", func() bool {
 				found, _ := datadir.Exists(aside)
 				return !found
 			})
-			h.storage.disk.low.Store(false)
+			setLowDisk(h, false)
 		}
 	}
 	f.enqueue(f.leader(shard), shard)
@@ -84,35 +83,6 @@ func testLogIsNotGivenUpWhileTheOtherCopyIsDown(t *testing.T) {
 	require.NoError(t, os.Rename(away, dir))
 	f.start(1)
 	f.enqueue(f.leader(shard), shard)
-}
-
-// Opening a log does not read the entries of older segments. Damage there ends the host, and the next start finds it.
-func TestDamageOfRunningLogIsFoundAtNextStart(t *testing.T) {
-	h := closedHost(t, Config{DataDir: t.TempDir()})
-	o := wal.Options{Dir: h.cfg.logDir(), SegmentBytes: 1 << 20, OnDamage: h.storage.suspectLog}
-	l, err := wal.Open(o)
-	require.NoError(t, err)
-	body := bytes.Repeat([]byte("body"), 25_000)
-	for i := uint64(1); i <= 15; i++ {
-		entries := []raftpb.Entry{{Index: i, Term: 1, Cmd: body}}
-		require.NoError(t, l.SaveRaftState([]raftpb.Update{{ShardID: 2, ReplicaID: 1, EntriesToSave: entries}}, 1))
-	}
-	require.NoError(t, l.Close())
-	first := filepath.Join(h.cfg.logDir(), "0000000000000001.seg")
-	content, err := os.ReadFile(first)
-	require.NoError(t, err)
-	content[bytes.Index(content, body)]++
-	require.NoError(t, os.WriteFile(first, content, 0o600))
-	require.NoError(t, h.storage.checkLog())
-
-	l, err = wal.Open(o)
-	require.NoError(t, err)
-	_, _, err = l.IterateEntries(nil, 0, 2, 1, 1, 2, 1)
-	require.ErrorIs(t, err, wal.ErrCorrupt)
-	require.NoError(t, l.Close())
-	require.True(t, isClosed(h.Refused()))
-	require.Nil(t, code.Of(h.Refusal()), "a supervisor must try again")
-	require.ErrorIs(t, h.storage.checkLog(), wal.ErrCorrupt)
 }
 
 // A single server gives nothing up, whatever is wrong with its log.
@@ -188,33 +158,11 @@ func testLastStoreIsGivenUpWithTheLog(t *testing.T) {
 		r, _ := p.OnHost(2)
 		return r.State == catalog.ReplicaLost
 	})
-	had := replicaKey{Shard: shard, Replica: uint64(f.replicaOn(shard, 1))}
+	had := datadir.ReplicaKey{Shard: shard, Replica: uint64(f.replicaOn(shard, 1))}
 	f.lose(1, datadir.StoreDir)
 	f.refusedStart(1, "is missing, and no other hosts can rebuild shard 2")
 	require.NoError(t, os.RemoveAll(filepath.Join(f.config(1).DataDir, datadir.LogDir)))
 	f.start(3)
 	f.start(1)
-	require.True(t, f.hosts[1].storage.journal.Get(had).Lost)
-}
-
-func TestShardNeedsReplica(t *testing.T) {
-	full := func(id queue.ReplicaID, s catalog.ReplicaState) catalog.Replica {
-		return catalog.Replica{ID: id, Birth: catalog.BirthInitial, State: s}
-	}
-	own, other, lost := full(1, catalog.ReplicaStarted), full(2, catalog.ReplicaStarted), full(2, catalog.ReplicaLost)
-	witness := catalog.Replica{ID: 3, Birth: catalog.BirthWitness, State: catalog.ReplicaStarted, Member: true}
-	filling := catalog.Replica{ID: 2, Birth: catalog.BirthNonVoting, State: catalog.ReplicaStarted}
-	for name, c := range map[string]struct {
-		replicas []catalog.Replica
-		want     bool
-	}{
-		"alone":                 {[]catalog.Replica{own}, true},
-		"two voters":            {[]catalog.Replica{own, other}, true},
-		"the other is lost":     {[]catalog.Replica{own, lost, witness}, true},
-		"the other has no vote": {[]catalog.Replica{own, filling, witness}, true},
-		"two and a witness":     {[]catalog.Replica{own, other, witness}, false},
-		"already lost":          {[]catalog.Replica{full(1, catalog.ReplicaLost), other}, false},
-	} {
-		require.Equal(t, c.want, needs(catalog.Placement{Replicas: c.replicas}, 1), name)
-	}
+	require.True(t, f.hosts[1].storage.Journal.Get(had).Lost)
 }

@@ -33,10 +33,6 @@ const (
 	defaultStateWorkers     = 64
 )
 
-// lowMemoryRunning is the number of running replicas up to which a host that is low on memory still wakes one for a
-// call. So few replicas are not the cause, and consumers must reach the backlog.
-const lowMemoryRunning = 128
-
 func (c *MemoryConfig) isLow() bool { return c.IsLow != nil && c.IsLow() }
 
 // LowMemory returns a host with a full replica of the shard that is near its memory limit; 0 if no such host is heard
@@ -57,4 +53,4 @@ func (h *RaftHost) LowMemory(shard uint64) (hostID uint64) {
 }
 
 // ReplicationBytes returns the memory of the entries that this host's followers have received and not applied.
-func (h *RaftHost) ReplicationBytes() int { return h.engine.backlogs.Used() }
+func (h *RaftHost) ReplicationBytes() int { return h.engine.ReplicationBytes() }

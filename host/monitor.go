@@ -9,9 +9,13 @@ import (
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/env"
 	"github.com/tierq/tierq/host/internal/fleetview"
 	"github.com/tierq/tierq/host/internal/health"
+	"github.com/tierq/tierq/host/internal/quiesce"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/internal/tracker"
 	"github.com/tierq/tierq/host/peer"
 )
 
@@ -28,12 +32,13 @@ const (
 
 // monitor measures this host's progress, has the roster judge the fleet, and passes changes on (DESIGN.md#health).
 type monitor struct {
-	service
-	engine *engine
-	peers  *peer.Peers
-	roster *fleetview.Roster
-	copies *copies
-	pulses *pulses
+	*env.Env
+	engine     *engine.Engine
+	peers      *peer.Peers
+	roster     *fleetview.Roster
+	tracker    *tracker.Tracker
+	heartbeats *quiesce.Heartbeats
+	onHealth   func() // Config.OnHealth
 
 	progress atomic.Pointer[peer.Progress]
 	probing  atomic.Int64 // the uptime at which the probe under way began; 0: none is
@@ -49,9 +54,9 @@ func (m *monitor) report() peer.Progress {
 
 // run measures and judges until ctx ends.
 func (m *monitor) run(ctx context.Context) {
-	last, skewed := m.tasks.Uptime(), false
-	for awake := last; ctx.Err() == nil; task.Pause(ctx, min(monitorEvery, m.cfg.Silence/4)) {
-		now := m.tasks.Uptime()
+	last, skewed := m.Tasks.Uptime(), false
+	for awake := last; ctx.Err() == nil; task.Pause(ctx, min(monitorEvery, m.Silence/4)) {
+		now := m.Tasks.Uptime()
 		if now-last > frozenAfter {
 			awake = now
 		}
@@ -59,7 +64,7 @@ func (m *monitor) run(ctx context.Context) {
 		m.measure(now, awake)
 		was, is := m.roster.Judge()
 		wasSkewed := skewed
-		if skewed = m.engine.clock.Skewed(); skewed != wasSkewed {
+		if skewed = m.engine.Clock.Skewed(); skewed != wasSkewed {
 			m.peers.ReportSoon()
 		}
 		if !is.Same(was) || skewed != wasSkewed {
@@ -72,30 +77,30 @@ func (m *monitor) run(ctx context.Context) {
 func (m *monitor) measure(now, awake time.Duration) {
 	var w health.Work
 	var idle time.Duration
-	w.DiskWait, w.EngineWait = m.engine.steps.waits(awake)
-	w.WriteTime, idle = m.engine.steps.writes.Read(now)
+	w.DiskWait, w.EngineWait = m.engine.Waits(awake)
+	w.WriteTime, idle = m.engine.WriteMeter().Read(now)
 	if began := time.Duration(m.probing.Load()); began != 0 {
 		w.DiskWait = max(w.DiskWait, now-max(began, awake))
 	} else if idle >= probeAfter || idle >= probeSoon && m.roster.Verdict().SlowWrites {
 		m.probing.Store(int64(now))
-		m.tasks.Go(func(context.Context) { m.probe(now) })
+		m.Tasks.Go(func(context.Context) { m.probe(now) })
 	}
-	m.progress.Store(&peer.Progress{Work: w, RoundTrips: m.pulses.longTrips(), Lossy: m.pulses.lossyLinks()})
+	m.progress.Store(&peer.Progress{Work: w, RoundTrips: m.heartbeats.LongRoundTrips(), Lossy: m.heartbeats.LossyLinks()})
 }
 
 // probe times a write on an idle disk. A write that fails is left to the log and the store, which meet the same fault.
 func (m *monitor) probe(began time.Duration) {
-	if err := datadir.Probe(m.cfg.DataDir); err != nil {
-		m.log.Debug("the probe of the disk has failed", zap.Error(err))
+	if err := datadir.Probe(m.DataDir); err != nil {
+		m.Log.Debug("the probe of the disk has failed", zap.Error(err))
 	}
-	m.engine.steps.writes.Wrote(began, m.tasks.Uptime(), 0)
+	m.engine.WriteMeter().Wrote(began, m.Tasks.Uptime(), 0)
 	m.probing.Store(0)
 }
 
 // changed acts on a new verdict, or on the beginning or end of the refusal of this host's clock.
 func (m *monitor) changed(was, is *health.Verdict) {
-	self := m.cfg.HostID
-	m.engine.stall.set(is.Of(self).State == health.Stalled)
+	self := m.HostID
+	m.engine.SetStalled(is.Of(self).State == health.Stalled)
 	slow := map[uint64]bool{}
 	for _, id := range append(m.roster.Others(), self) {
 		if is.Of(id).State == health.Slow {
@@ -103,22 +108,22 @@ func (m *monitor) changed(was, is *health.Verdict) {
 		}
 		m.logChange(id, was.Of(id), is.Of(id))
 	}
-	m.copies.slowHosts(slow)
+	m.tracker.SetSlowHosts(slow)
 	if was.Of(self).State != is.Of(self).State {
 		m.peers.ReportSoon()
 	}
-	if m.cfg.OnHealth != nil {
-		m.cfg.OnHealth()
+	if m.onHealth != nil {
+		m.onHealth()
 	}
 }
 
 func (m *monitor) logChange(hostID uint64, was, is health.Condition) {
 	switch {
 	case is.Sick() && (is.State != was.State || is.Cause != was.Cause):
-		m.log.Warn("a host is degraded: its leaders and homes move to healthy hosts", event.Is("host-sick"),
+		m.Log.Warn("a host is degraded: its leaders and homes move to healthy hosts", event.Is("host-sick"),
 			zap.Uint64("of", hostID), zap.Stringer("state", is.State), zap.String("cause", string(is.Cause)),
 			zap.Duration("delay", is.Delay.Round(time.Millisecond)))
 	case was.Sick() && is.State == health.Healthy:
-		m.log.Info("a host is healthy again", event.Is("host-healthy"), zap.Uint64("of", hostID))
+		m.Log.Info("a host is healthy again", event.Is("host-healthy"), zap.Uint64("of", hostID))
 	}
 }

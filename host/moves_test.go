@@ -254,7 +254,7 @@ func testHostsJoinAndLeave(t *testing.T) {
 	f.becomes(shard, min(3, staying), max(3, staying), 4)
 	f.becomes(catalog.ShardID, min(3, staying), max(3, staying), 4)
 	eventually(t, "the data are removed", func() bool { return four.Catalog().Left(leaving) == 0 })
-	left, err := f.hosts[leaving].storage.states.store.Shards()
+	left, err := f.hosts[leaving].storage.Store.Shards()
 	require.NoError(t, err)
 	require.Empty(t, left)
 	f.change(&catalog.RemoveHost{HostID: leaving})
@@ -393,4 +393,26 @@ func (f *testFleet) replicaOn(shard, hostID uint64) uint64 {
 	p, _ := f.any().Catalog().Placement(shard)
 	r, _ := p.OnHost(hostID)
 	return uint64(r.ID)
+}
+
+// While a replica moves, the shard has four voters. With one of them lost, every commit needs the replica that leaves.
+func TestMoveEndsAfterAnotherHostIsLost(t *testing.T) {
+	fleettest.Run(t, testMoveEndsAfterAnotherHostIsLost)
+}
+
+func testMoveEndsAfterAnotherHostIsLost(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	f.startAll()
+	f.settled(catalog.ShardID)
+	shard := f.create(1, "q", 2, 1).Shards[0]
+	f.settled(shard)
+	f.join(4, catalog.HostFull)
+	f.stop(1)
+	p := f.publish(shard, f.hosts[2], f.hosts[4])
+	eventually(t, "the shard takes writes without host 1", func() bool { return p.acked.Load() > 0 })
+	f.settled(catalog.ShardID)
+	f.change(&catalog.StartMove{Shard: shard, From: queue.ReplicaID(f.replicaOn(shard, 2)), ToHost: 4})
+	f.change(&catalog.RemoveHost{HostID: 1, Lost: true})
+	f.becomes(shard, 2, 3, 4)
+	f.complete(shard, p, 2, 4)
 }

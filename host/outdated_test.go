@@ -18,10 +18,10 @@ import (
 // awaitSeen waits until all other running hosts remember how far a host's log is now.
 func (f *testFleet) awaitSeen(id uint64) {
 	f.t.Helper()
-	own := f.hosts[id].storage.lineage.Own(false)
+	own := f.hosts[id].storage.Lineage.Own(false)
 	for other, h := range f.hosts {
 		eventually(f.t, "the point is remembered", func() bool {
-			seen := h.storage.lineage.Seen(id)
+			seen := h.storage.Lineage.Seen(id)
 			return other == id || seen.GetRun() == own.Runs[0].Number && seen.GetBatch() >= own.Batch
 		})
 	}
@@ -64,7 +64,7 @@ func newMistakeFleet(t *testing.T) (f *testFleet, shard uint64) {
 func (f *testFleet) outdate(id, shard uint64) (older, newest diskImage) {
 	f.t.Helper()
 	older = takeImage(f.t, f.config(id).DataDir)
-	log := f.hosts[id].engine.raftLog.Load()
+	log := f.hosts[id].engine.RaftLog()
 	for inImage := log.LastBatch() + 1; log.LastBatch() <= inImage; { // One batch may have been on its way.
 		f.enqueue(f.leader(shard), shard)
 	}
@@ -112,7 +112,7 @@ func testOlderCopyIsRefusedAndRebuilt(t *testing.T) {
 	f.rebuilt(shard, id, had)
 	f.rebuilt(later, id, hadLater)
 	f.equal(shard, 1, 2)
-	require.Empty(t, f.hosts[id].storage.lineage.Outdated())
+	require.Empty(t, f.hosts[id].storage.Lineage.Outdated())
 }
 
 // The witness's snapshot starts while no other host runs. The first host that starts has remembered the witness over
@@ -146,7 +146,7 @@ func testHeartbeatBeyondTheLog(t *testing.T) {
 	f.outdate(id, shard)
 	for _, h := range f.hosts {
 		eventually(t, "no report is under way", func() bool { alive, _ := h.Alive(id); return !alive })
-		h.storage.lineage.Forget(func(uint64) bool { return true })
+		h.storage.Lineage.Forget(func(uint64) bool { return true })
 	}
 	older.restore(t, f.config(id).DataDir)
 	f.start(id)
@@ -173,7 +173,7 @@ func testEmptyDiskOutdatesNothing(t *testing.T) {
 		return knows && empty.peers.Answers(1)
 	})
 	p, _ := empty.roster.Placement(shard)
-	require.ErrorContains(t, empty.reconciler.reconcileShard(within(t, patience), p), "not registered")
+	require.ErrorContains(t, empty.reconciler.ReconcileShard(within(t, patience), p), "not registered")
 	f.awaitRefusal(2, "another data directory")
 	require.NoError(t, os.RemoveAll(dir))
 	require.NoError(t, os.Rename(filepath.Join(f.dir, "right"), dir))

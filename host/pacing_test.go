@@ -4,13 +4,10 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host/peer"
-	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue"
@@ -187,24 +184,4 @@ func testWholeStateIsSentOnce(t *testing.T) {
 	release()
 	l.awaitCaughtUp()
 	require.LessOrEqual(t, states.Load(), 1+l.term()-term)
-}
-
-// TestSlowReplicaIsInSyncOnlyWhenClose: a replica that is in sync holds up the witness, and so every commit.
-func TestSlowReplicaIsInSyncOnlyWhenClose(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		c := &copies{}
-		holdsUp := func(after time.Duration, has, leaderHas uint64) bool {
-			<-time.After(after)
-			c.report(2, peer.CopyReport{Shard: copyShard, Replica: 2, Durable: has, Term: 1, Applied: has}, 1, leaderHas)
-			return !c.mayTell(copyShard, 1, leaderHas+1)
-		}
-		require.False(t, holdsUp(0, 10, 1000))
-		require.False(t, holdsUp(20*time.Second, 1000, 1400), "it lacks the writes of 20 s")
-		require.False(t, holdsUp(time.Second, 1400, 1420), "it lacks the writes of 1 s")
-		require.True(t, holdsUp(100*time.Millisecond, 1420, 1422))
-
-		c.ended(2)
-		require.False(t, holdsUp(0, 1422, 2000))
-		require.True(t, holdsUp(time.Minute, 2000, 2000), "nothing was written meanwhile")
-	})
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/host/internal/hosttest"
 	"github.com/tierq/tierq/host/raftnet"
 )
 
@@ -92,7 +93,7 @@ func BenchmarkPlain(b *testing.B) {
 			c, err := tr.GetConnection(b.Context(), address)
 			require.NoError(b, err)
 			defer c.Close()
-			batch := raftpb.MessageBatch{SourceAddress: "a", BinVer: 2, Requests: []raftpb.Message{replicate(7, 2, 9, 1)}}
+			batch := raftpb.MessageBatch{SourceAddress: "a", BinVer: 2, Requests: []raftpb.Message{hosttest.Replicate(7, 2, 9, 1)}}
 			began := cpuTime(b)
 			b.ResetTimer()
 			for range b.N {

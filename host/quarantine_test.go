@@ -1,6 +1,7 @@
 package host
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,8 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/quarantine"
-	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/host/internal/storage"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -72,15 +72,16 @@ func testQuarantineLastsUntilTheHeal(t *testing.T) {
 	require.Equal(t, code.NotReplica, f.refusedCode(l.writer.Quarantine(catalog.ShardID, 1, 7, "", true)))
 
 	// The disk takes no mark at first.
-	dir := l.writer.isolation.dir
-	require.NoError(t, os.WriteFile(dir.path, nil, 0o600))
+	dataDir := l.writer.cfg.DataDir
+	dir := filepath.Join(dataDir, "quarantine")
+	require.NoError(t, os.WriteFile(dir, nil, 0o600))
 	disks.small.Store(wrong)
 	id := l.quarantine(wrong, false)
-	key := replicaKey{Shard: l.shard, Replica: uint64(id)}
+	key := datadir.ReplicaKey{Shard: l.shard, Replica: uint64(id)}
 	l.awaitLeaderAt(sound)
-	require.NoError(t, os.Remove(dir.path))
+	require.NoError(t, os.Remove(dir))
 	want := Standing{Quarantined: true, Index: 7, Reason: "outvoted"}
-	eventually(t, "the mark is written", func() bool { return dir.mark(key) == want })
+	eventually(t, "the mark is written", func() bool { return storage.ReadStanding(dataDir, key) == want })
 	require.NoError(t, l.writer.SaveEvidence(l.shard, id, []byte("keys")))
 	require.Equal(t, code.StorageHighWatermark, f.refusedCode(l.writer.SaveEvidence(l.shard, id, make([]byte, 2<<20))))
 	disks.small.Store(0)
@@ -119,7 +120,9 @@ func testQuarantineLastsUntilTheHeal(t *testing.T) {
 	f.start(sound)
 	f.rebuilt(l.shard, wrong, id)
 	f.equal(l.shard, 1, 2)
-	require.NoFileExists(t, filepath.Join(dir.of(key), markFile))
+	ofReplica := filepath.Join(dir, fmt.Sprintf("%d-%d", key.Shard, key.Replica))
+	require.FileExists(t, filepath.Join(ofReplica, "evidence.json"))
+	require.NoFileExists(t, filepath.Join(ofReplica, "mark.json"))
 	l.everywhere("the standing is gone", func(h *RaftHost) bool { return h.standings.Of(l.shard) == nil })
 	eventually(t, "two data copies", func() bool { return f.leader(l.shard).InSync(l.shard) == 2 })
 	evidence, err := f.hosts[wrong].Evidence(l.shard)
@@ -128,7 +131,7 @@ func testQuarantineLastsUntilTheHeal(t *testing.T) {
 
 	f.change(&catalog.DeleteQueue{OperationID: 2, Name: "lagging"})
 	eventually(t, "the evidence goes with the queue", func() bool {
-		found, _ := datadir.Exists(dir.of(key))
+		found, _ := datadir.Exists(ofReplica)
 		return !found
 	})
 }
@@ -183,7 +186,7 @@ func testQuarantinedLeaderSendsNoState(t *testing.T) {
 	require.NoError(t, l.writer.Release(l.shard))
 	l.awaitCaughtUp()
 	l.everywhere("the shard goes on", func(h *RaftHost) bool { return !h.Halted(l.shard) })
-	require.Zero(t, l.writer.isolation.dir.mark(replicaKey{Shard: l.shard, Replica: uint64(id)}))
+	require.Zero(t, storage.ReadStanding(l.writer.cfg.DataDir, datadir.ReplicaKey{Shard: l.shard, Replica: uint64(id)}))
 }
 
 func TestDisputeWaitsForTheOperator(t *testing.T) {
@@ -249,14 +252,4 @@ func testDisputedSideBehindTheLogCatchesUp(t *testing.T) {
 	l.start(l.follower)
 	l.awaitCaughtUp()
 	l.awaitLeaderAt(l.follower)
-}
-
-func TestWitnessWaitsForQuarantinedReplica(t *testing.T) {
-	c := &copies{}
-	c.bar(map[uint64]quarantine.Shard{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
-	c.report(5, peer.CopyReport{Shard: 2, Replica: 5, Durable: 9, Term: 1, Applied: 9}, 1, 9)
-	have, may, _ := c.look(2, 1, 9, false)
-	require.Zero(t, have+may+c.inSync(2))
-	require.True(t, c.mayTell(2, 1, 9))
-	require.False(t, c.mayTell(2, 1, 10), "the replica must be able to lead after a release")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/engine"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
@@ -83,7 +84,7 @@ func (f *testFleet) leader(shard uint64) *RaftHost {
 	eventually(f.t, "the shard has a leader", func() bool {
 		for _, h := range f.full(shard) {
 			self, ok := h.SelfReplica(shard)
-			if l, _ := h.engine.ownLeader(shard); ok && l == self {
+			if l, _ := h.engine.OwnLeader(shard); ok && l == self {
 				leader = h
 				return true
 			}
@@ -155,8 +156,8 @@ func testQueueLife(t *testing.T) {
 				}
 				return !running
 			})
-			if h.storage.states != nil {
-				left, err := h.storage.states.store.Shards()
+			if h.storage.Store != nil {
+				left, err := h.storage.Store.Shards()
 				require.NoError(t, err)
 				require.NotContains(t, left, shard)
 			}
@@ -222,7 +223,7 @@ func testProposeOutcomes(t *testing.T) {
 	c, effect = codeOf(t, err)
 	require.Equal(t, code.DeadlineExceeded, c)
 	require.Equal(t, code.EffectNone, effect)
-	_, err = h.ProposeAsync(shard, make([]byte, maxInMemLogBytes+1), time.Second)
+	_, err = h.ProposeAsync(shard, make([]byte, 64<<20+1), time.Second)
 	c, _ = codeOf(t, err)
 	require.Equal(t, code.TooLarge, c)
 
@@ -388,7 +389,7 @@ func testInstall(t *testing.T) {
 	known := r.Meta().Applied
 	eventually(t, "the log begins behind what the other one has", func() bool {
 		f.enqueue(left, shard)
-		log, err := left.engine.nodeHost.GetLogReader(shard)
+		log, err := nodeHostOf(left).GetLogReader(shard)
 		require.NoError(t, err)
 		first, _ := log.GetRange()
 		return first > uint64(known)+1
@@ -412,7 +413,7 @@ func testInstall(t *testing.T) {
 func digest(h *RaftHost, shard uint64) ([32]byte, error) {
 	r, ok := h.Reader(shard)
 	if !ok {
-		return [32]byte{}, notReplica(shard)
+		return [32]byte{}, engine.NotReplica(shard)
 	}
 	_, d, err := r.Digest()
 	return d, err
@@ -450,7 +451,7 @@ func testDamagedState(t *testing.T) {
 	f.ready()
 	f.serves(good)
 	f.enqueue(f.hosts[2], good)
-	eventually(t, "the replica is stopped", func() bool { return f.hosts[2].troubles.resting(bad) != nil })
+	eventually(t, "the replica is stopped", func() bool { return f.hosts[2].failures.CheckStart(bad) != nil })
 	_, ok := f.hosts[2].Reader(bad)
 	require.False(t, ok)
 	f.stop(2)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/hosttest"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -75,7 +76,8 @@ func testLostReplicaIsRebuilt(t *testing.T) {
 	}
 	f.beforeStart = func(h *RaftHost) {
 		beforeMoveReport(h, func(m catalog.Move, e catalog.MoveEvent) error { return dies(h, m.Shard, e) })
-		h.reconciler.beforeRemovedReport = func(shard uint64, _ queue.ReplicaID) error {
+		before := hosttest.Field[func(uint64, queue.ReplicaID) error](h.reconciler, "beforeRemovedReport")
+		*before = func(shard uint64, _ queue.ReplicaID) error {
 			return dies(h, shard, "removed")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/diskspace"
+	"github.com/tierq/tierq/host/internal/hosttest"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -65,7 +67,7 @@ func testDiskFillsWhileStateArrives(t *testing.T) {
 	l.outrunLog()
 	l.start(l.follower)
 	parts := func() int {
-		files := os.DirFS(string(l.hosts[l.follower].storage.disk.snapshotFiles()))
+		files := os.DirFS(string(l.hosts[l.follower].storage.Disk.SnapshotFiles()))
 		found, _ := fs.Glob(files, "*/*/snapshot-part-*/*/*.receiving/*")
 		return len(found)
 	}
@@ -107,11 +109,12 @@ func testReceivedStateWaitsForRoom(t *testing.T) {
 		l.enqueue(l.hosts[l.follower], other)
 	}
 	h := l.hosts[l.follower]
-	eventually(t, "the replica rests", func() bool { return h.troubles.resting(l.shard) != nil })
-	h.troubles.mu.Lock()
-	h.troubles.stopped[l.shard].until = time.Time{} // the pause is over
-	h.troubles.mu.Unlock()
-	require.ErrorContains(t, h.troubles.resting(l.shard), "add space")
+	eventually(t, "the replica rests", func() bool { return h.failures.CheckStart(l.shard) != nil })
+	mu := hosttest.Field[sync.Mutex](h.failures, "mu")
+	mu.Lock()
+	*hosttest.Field[time.Time](h.failures, "stopped", l.shard, "until") = time.Time{} // the pause is over
+	mu.Unlock()
+	require.ErrorContains(t, h.failures.CheckStart(l.shard), "add space")
 	disks.small.Store(0)
 	l.awaitCaughtUp()
 }
@@ -169,9 +172,9 @@ func TestFailedWriteOfChunkIsARefusal(t *testing.T) {
 	var disks fakeDisks
 	disks.tune(&cfg)
 	h := closedHost(t, cfg)
-	spare := h.storage.disk.Spare()
+	spare := h.storage.Disk.Spare()
 	var cause error
-	take := h.transports.inbound.chunks(func(raftpb.Chunk) bool {
+	take := h.transport.Receiver.Chunks(func(raftpb.Chunk) bool {
 		panic(fmt.Sprintf("failed to save chunk: %v", cause))
 	})
 	chunk := raftpb.Chunk{ShardID: 7, From: 1, ReplicaID: 2, Index: 9, FileSize: 100}
@@ -179,10 +182,23 @@ func TestFailedWriteOfChunkIsARefusal(t *testing.T) {
 	cause = syscall.ENOSPC
 	require.False(t, take(chunk))
 	require.True(t, hasEvent(disks.events, "no-room", 7))
-	require.Equal(t, spare, h.storage.disk.Spare(), "the promise has ended")
+	require.Equal(t, spare, h.storage.Disk.Spare(), "the promise has ended")
 
 	cause, chunk.ChunkId = syscall.EIO, 1
 	require.False(t, take(chunk), "the rest of the stream does not reach the engine")
 	chunk.ChunkId = 0
 	require.Panics(t, func() { take(chunk) }, "a broken disk still ends the host")
+}
+
+func TestNoReserve(t *testing.T) {
+	for _, none := range []bool{false, true} {
+		cfg := Config{HostID: 1, DataDir: t.TempDir(), NoReserve: none}
+		cfg.diskUsage = func() (diskspace.Usage, error) { return diskspace.Usage{Total: 8 << 20, Free: 7 << 20}, nil }
+		cfg.EnsureDefaults()
+		h := newRaftHost(cfg)
+		defer h.tasks.Stop()
+		h.storage.Disk.KeepReserve(t.Context())
+		_, err := os.Stat(filepath.Join(cfg.DataDir, datadir.ReserveFile))
+		require.Equal(t, none, os.IsNotExist(err))
+	}
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/lifecycle"
+	"github.com/tierq/tierq/host/internal/storage"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 	"github.com/tierq/tierq/wal"
@@ -177,14 +179,14 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 		return out, err
 	}
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
-	out.Standing = newQuarantineDir(s.dir).mark(replicaKey{Shard: shard, Replica: uint64(r.ID)})
+	out.Standing = storage.ReadStanding(s.dir, datadir.ReplicaKey{Shard: shard, Replica: uint64(r.ID)})
 	if !logged {
 		out.NoLog, out.Last = true, uint64(out.Applied)
 		return out, nil
 	}
 	out.Last, out.LastTerm, err = s.lastEntry(shard, uint64(r.ID))
 	if a, ok := s.dueAnchor(out); ok {
-		out.Commit, out.Last, out.LastTerm = a.index, a.index, a.term
+		out.Commit, out.Last, out.LastTerm = a.Index, a.Index, a.Term
 	}
 	out.Last = max(out.Last, uint64(out.Applied))
 	return out, err
@@ -200,17 +202,13 @@ func (s *Salvage) raftState(shard uint64, id queue.ReplicaID) (raftio.RaftState,
 }
 
 // dueAnchor returns the anchor of an interrupted switch, if the next start would replace the replica's log by it.
-func (s *Salvage) dueAnchor(sh SalvageShard) (anchor, bool) {
+func (s *Salvage) dueAnchor(sh SalvageShard) (lifecycle.Anchor, bool) {
 	h, err := s.store.Shard(sh.Shard)
 	if err != nil {
-		return anchor{}, false
+		return lifecycle.Anchor{}, false
 	}
-	a, marked, _ := markedAnchor(h) // a start ignores a bad mark too
-	if !marked {
-		return anchor{}, false
-	}
-	fit, err := anchoredLog{s.log, replicaKey{Shard: sh.Shard, Replica: uint64(sh.Replica)}}.fit(a)
-	return a, err == nil && fit == logLacks
+	key := datadir.ReplicaKey{Shard: sh.Shard, Replica: uint64(sh.Replica)}
+	return lifecycle.AnchoredLog{Log: s.log, Key: key}.Pending(h)
 }
 
 func (s *Salvage) lastEntry(shard, replica uint64) (index, term uint64, err error) {
@@ -381,3 +379,6 @@ func payload(e *raftpb.Entry) ([]byte, error) {
 	}
 	return nil, fmt.Errorf("its type %v, header % x, is not one that this version writes", e.Type, e.Cmd[:min(len(e.Cmd), 1)])
 }
+
+// Catalog returns the catalog as the stopped host last knew it.
+func (s *Salvage) Catalog() *catalog.View { return s.view }

@@ -123,7 +123,7 @@ func (c watchedConn) SendMessageBatch(b raftpb.MessageBatch) error {
 	for _, m := range b.Requests {
 		if h := c.w.h.Load(); h != nil && m.ShardID != catalog.ShardID && len(m.Entries) > 0 {
 			c.w.sent.Add(1)
-			if m.Commit > h.engine.durable(m.ShardID) {
+			if m.Commit > h.engine.Durable(m.ShardID) {
 				c.w.ahead.Add(1)
 			}
 		}

@@ -95,7 +95,7 @@ func (f *testFleet) elects(shard, after, but uint64) {
 }
 
 func termAt(h *RaftHost, shard uint64) uint64 {
-	_, term := h.engine.ownLeader(shard)
+	_, term := h.engine.OwnLeader(shard)
 	return term
 }
 
@@ -132,7 +132,7 @@ func useWakesASleepingShard(t *testing.T) {
 
 	old := f.leader(s[4])
 	term := termAt(old, s[4])
-	old.troubles.stuck(s[4], &trouble{err: io.ErrUnexpectedEOF, forGood: true})
+	old.failures.Poison(s[4], io.ErrUnexpectedEOF)
 	f.elects(s[4], term, old.HostID())
 
 	// A replica that has restarted asks for votes, and the sleeping leader keeps the lead.
@@ -141,10 +141,14 @@ func useWakesASleepingShard(t *testing.T) {
 		leader := f.leader(s[5])
 		self, _ := leader.SelfReplica(s[5])
 		from, _ := f.follower(s[5]).SelfReplica(s[5])
-		return !leader.sleep.admits(&raftpb.Message{
-			Type: raftpb.RequestPreVote, ShardID: s[5], To: uint64(self), From: uint64(from),
-			Term: termAt(leader, s[5]) + 1,
+		dropped := true
+		leader.quiescer.Messages(func(raftpb.MessageBatch) { dropped = false })(raftpb.MessageBatch{
+			Requests: []raftpb.Message{{
+				Type: raftpb.RequestPreVote, ShardID: s[5], To: uint64(self), From: uint64(from),
+				Term: termAt(leader, s[5]) + 1,
+			}},
 		})
+		return dropped
 	})
 
 	old = f.leader(s[6])
@@ -174,7 +178,7 @@ func sleepingShardReplacesItsLeader(t *testing.T, full int) {
 		f.isolate(net, id, cut)
 		f.elects(shard, term, id)
 		eventually(t, "the old leader steps down", func() bool {
-			leader, _ := f.hosts[id].engine.ownLeader(shard)
+			leader, _ := f.hosts[id].engine.OwnLeader(shard)
 			return leader == 0
 		})
 		net.Heal()
@@ -222,9 +226,9 @@ func sleepingLeaderLosesItsFollower(t *testing.T) {
 	// Nothing waits for the follower, and yet it counts as a copy only while its host is heard.
 	leader := f.leader(shard)
 	eventually(t, "two copies", func() bool { return leader.InSync(shard) == 2 })
-	leader.copies.silence(map[uint64]bool{3 - leader.HostID(): true})
+	leader.tracker.SetSilentHosts(map[uint64]bool{3 - leader.HostID(): true})
 	require.Equal(t, 1, leader.InSync(shard))
-	leader.copies.silence(nil)
+	leader.tracker.SetSilentHosts(nil)
 	f.isolate(net, 3-leader.HostID(), faultnet.Rule{Cut: true})
 	eventually(t, "one copy", func() bool { return leader.InSync(shard) == 1 })
 	net.Heal()
@@ -321,7 +325,7 @@ func shardStaysAwakeForOneHost(t *testing.T, differ func(*Config)) {
 		}
 	})
 	f.shards("q")
-	const followers, idleTicks = 2, sleepElections * 5
+	const followers, idleTicks = 2, 20 * 5 // A replica sleeps after 20 election timeouts of 5 ticks.
 	enough := beats.Load() + followers*idleTicks*3/2
 	eventually(t, "heartbeats outlast the idle time", func() bool { return beats.Load() > enough })
 	require.Zero(t, quiesces.Load())

@@ -21,7 +21,7 @@ func testSuccessorIsNotDeaf(t *testing.T) {
 	shard := f.create(1, "q", 2, 1).Shards[0]
 	f.settled(shard)
 	leader := f.leader(shard)
-	run, err := leader.engine.running(shard)
+	run, err := leader.engine.FullReplica(shard)
 	require.NoError(t, err)
 	var other *RaftHost
 	for _, h := range f.full(shard) {
@@ -30,7 +30,7 @@ func testSuccessorIsNotDeaf(t *testing.T) {
 		}
 	}
 	id, _ := other.SelfReplica(shard)
-	eventually(t, "the other full replica may follow", func() bool { return leader.handover.successor(run) == id })
+	eventually(t, "the other full replica may follow", func() bool { return leader.transfer.Successor(run) == id })
 
 	net.Set(leader.HostID(), other.HostID(), faultnet.Rule{Cut: true})
 	deaf := 0
@@ -39,12 +39,12 @@ func testSuccessorIsNotDeaf(t *testing.T) {
 		if !alive || leader.peers.Answers(other.HostID()) {
 			return false
 		}
-		if to := leader.handover.successor(run); to != 0 && !leader.peers.Answers(other.HostID()) {
+		if to := leader.transfer.Successor(run); to != 0 && !leader.peers.Answers(other.HostID()) {
 			require.Equal(t, queue.ReplicaID(0), to)
 		}
 		deaf++
 		return deaf >= 50
 	})
 	net.Heal()
-	eventually(t, "it hears again", func() bool { return leader.handover.successor(run) == id })
+	eventually(t, "it hears again", func() bool { return leader.transfer.Successor(run) == id })
 }

@@ -15,8 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/diskspace"
+	"github.com/tierq/tierq/host/internal/hosttest"
+	"github.com/tierq/tierq/host/internal/lifecycle"
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
@@ -105,8 +109,9 @@ func (f switchFleet) awaitRuns(shard, hostID uint64) {
 	f.t.Helper()
 	h := f.hosts[hostID]
 	eventually(f.t, "the replica runs", func() bool {
-		h.runner.shardLock(shard).Lock()
-		defer h.runner.shardLock(shard).Unlock()
+		mu := &hosttest.Field[[64]waitlock.Mutex](h.runner, "shardMu")[shard%64] // A start under way holds it.
+		mu.Lock()
+		defer mu.Unlock()
 		_, ok := h.Reader(shard)
 		return ok
 	})
@@ -125,50 +130,50 @@ func (f switchFleet) cut(shard, hostID uint64) {
 	f.awaitRuns(shard, hostID)
 	f.enqueue(h, shard)
 	marks, _ := h.LogMarks(shard)
-	log, err := h.engine.nodeHost.GetLogReader(shard)
+	log, err := nodeHostOf(h).GetLogReader(shard)
 	require.NoError(f.t, err)
 	ctx := within(f.t, patience)
 	for first := uint64(0); first <= marks.Last; first, _ = log.GetRange() {
 		require.NoError(f.t, ctx.Err(), "the log is not cut: %v", err)
 		f.enqueue(h, shard)
-		_, err = h.engine.nodeHost.SyncRequestSnapshot(ctx, shard,
+		_, err = nodeHostOf(h).SyncRequestSnapshot(ctx, shard,
 			dragonboat.SnapshotOption{OverrideCompactionOverhead: true})
 	}
 }
 
 func (f switchFleet) stored(shard uint64) *store.Shard {
-	s, err := f.hosts[2].storage.states.store.Shard(shard)
+	s, err := f.hosts[2].storage.Store.Shard(shard)
 	require.NoError(f.t, err)
 	return s
 }
 
-func (f switchFleet) list(shard uint64) (*store.Snapshot, stateSwitch) {
+func (f switchFleet) list(shard uint64) (*store.Snapshot, lifecycle.Swap) {
 	marks, _ := f.hosts[1].LogMarks(shard)
 	listed, index, anchor, err := f.hosts[1].Listing(within(f.t, patience), shard, marks.Commit)
 	require.NoError(f.t, err)
-	return listed, stateSwitch{key: replicaKey{Shard: shard}, index: index, anchor: anchor}
+	return listed, lifecycle.Swap{Key: datadir.ReplicaKey{Shard: shard}, Index: index, Anchor: anchor}
 }
 
 // fetch stages the state of host 1 at host 2: all of it, or the difference.
-func (f switchFleet) fetch(shard uint64, whole bool) stateSwitch {
+func (f switchFleet) fetch(shard uint64, whole bool) lifecycle.Swap {
 	listed, s := f.list(shard)
-	s.whole = whole
+	s.Whole = whole
 	return f.stage(listed, s)
 }
 
-func (f switchFleet) stage(listed *store.Snapshot, s stateSwitch) stateSwitch {
+func (f switchFleet) stage(listed *store.Snapshot, s lifecycle.Swap) lifecycle.Swap {
 	defer listed.Close()
-	f.awaitRuns(s.key.Shard, 2)
-	id, _ := f.hosts[2].SelfReplica(s.key.Shard)
-	shard := f.stored(s.key.Shard)
+	f.awaitRuns(s.Key.Shard, 2)
+	id, _ := f.hosts[2].SelfReplica(s.Key.Shard)
+	shard := f.stored(s.Key.Shard)
 	require.NoError(f.t, shard.DropStage())
 	stage, err := shard.Stage()
 	require.NoError(f.t, err)
-	s.key.Replica, s.stage = uint64(id), stage
+	s.Key.Replica, s.Stage = uint64(id), stage
 	own, b := shard.Snapshot(), stage.NewBatch()
 	require.NoError(f.t, listed.Each(func(key, value []byte) error {
 		had, found, err := own.Get(key)
-		if s.whole || !found || !bytes.Equal(had, value) {
+		if s.Whole || !found || !bytes.Equal(had, value) {
 			b.Set(key, value)
 		}
 		return err
@@ -176,18 +181,19 @@ func (f switchFleet) stage(listed *store.Snapshot, s stateSwitch) stateSwitch {
 	require.NoError(f.t, own.Each(func(key, _ []byte) error {
 		_, found, err := listed.Get(key)
 		if !found {
-			s.drop = append(s.drop, store.Range{Lower: slices.Clone(key), Upper: append(slices.Clone(key), 0)})
+			s.Drop = append(s.Drop, store.Range{Lower: slices.Clone(key), Upper: append(slices.Clone(key), 0)})
 		}
 		return err
 	}))
-	s.base, err = takeApplied(own)
-	require.NoError(f.t, errors.Join(err, stage.Commit(b)))
+	meta, _, err := queue.PositionOf(own)
+	s.Base = uint64(meta.Applied)
+	require.NoError(f.t, errors.Join(err, own.Close(), stage.Commit(b)))
 	stage.Sync()
 	return s
 }
 
-func (f switchFleet) try(s stateSwitch) error {
-	_, err := f.hosts[2].runner.switchState(within(f.t, patience), s)
+func (f switchFleet) try(s lifecycle.Swap) error {
+	_, err := f.hosts[2].runner.Swap(within(f.t, patience), s)
 	return err
 }
 
@@ -234,12 +240,12 @@ func TestSwitchedReplicaServesOthers(t *testing.T) {
 			f.enqueue(f.hosts[1], shard)
 			f.stop(2)
 			listed, s := f.list(shard) // without a quorum
-			s.whole = true
+			s.Whole = true
 			f.start(2)
 			s = f.stage(listed, s)
 			f.stop(1)
 			require.NoError(t, f.try(s))
-			record, err := f.hosts[2].engine.raftLog.Load().GetSnapshot(shard, s.key.Replica)
+			record, err := f.hosts[2].engine.RaftLog().GetSnapshot(shard, s.Key.Replica)
 			require.NoError(t, err)
 			require.Empty(t, record.Filepath)
 
@@ -269,33 +275,33 @@ func testSwitchOfAMemberBornNonVoting(t *testing.T) {
 	f.awaitEqual(shard, 2)
 
 	late := f.fetch(shard, true)
-	a, err := decodeAnchor(late.anchor)
+	a, err := lifecycle.DecodeAnchor(late.Anchor)
 	require.NoError(t, err)
-	require.Greater(t, a.members.ConfigChangeId, late.index, "only config changes follow the state")
-	require.Equal(t, map[uint64]bool{uint64(had): true}, a.members.Removed)
-	require.Equal(t, Target(2), a.members.Addresses[late.key.Replica])
+	require.Greater(t, a.Members.ConfigChangeId, late.Index, "only config changes follow the state")
+	require.Equal(t, map[uint64]bool{uint64(had): true}, a.Members.Removed)
+	require.Equal(t, Target(2), a.Members.Addresses[late.Key.Replica])
 	require.NoError(t, f.try(late))
 	require.NoError(t, f.try(f.fetch(shard, false)), "the own record is above the state, with no command between")
 	f.lead(shard)
 	f.awaitEqual(shard, 2)
 
 	first := func() uint64 {
-		log, err := f.hosts[1].engine.nodeHost.GetLogReader(shard)
+		log, err := nodeHostOf(f.hosts[1]).GetLogReader(shard)
 		require.NoError(t, err)
 		first, _ := log.GetRange()
 		return first
 	}
 	before := first()
 	eventually(t, "the lister has a new record", func() bool {
-		f.hosts[1].engine.recordWithoutCut(t.Context(), shard)
+		f.hosts[1].engine.SnapshotWithoutCompaction(t.Context(), shard)
 		f.enqueue(f.hosts[1], shard)
 		marks, _ := f.hosts[1].LogMarks(shard)
-		return marks.Snapshot > a.index
+		return marks.Snapshot > a.Index
 	})
 	require.Equal(t, before, first())
-	record, err := f.hosts[1].engine.raftLog.Load().GetSnapshot(shard, f.replicaOn(shard, 1))
+	record, err := f.hosts[1].engine.RaftLog().GetSnapshot(shard, f.replicaOn(shard, 1))
 	require.NoError(t, err)
-	require.Equal(t, anchor{members: record.Membership}.encode(), anchor{members: a.members}.encode())
+	require.Equal(t, lifecycle.Anchor{Members: record.Membership}.Encode(), lifecycle.Anchor{Members: a.Members}.Encode())
 	_, _, _, err = f.hosts[1].Listing(within(t, 50*time.Millisecond), shard, 1<<40)
 	require.Equal(t, code.DeadlineExceeded, f.refusedCode(err))
 	_, _, _, err = f.hosts[3].Listing(t.Context(), shard, 0)
@@ -309,42 +315,42 @@ func TestRefusedSwitchChangesNothing(t *testing.T) {
 func testRefusedSwitchChangesNothing(t *testing.T) {
 	f := startSwitchFleet(t, 2, 1)
 	shard, h := f.newShards(1, 2, 1)[0], f.hosts[2]
-	forge := func(change func(*stateSwitch, *anchor)) func(*stateSwitch) {
-		return func(s *stateSwitch) {
-			a, err := decodeAnchor(s.anchor)
+	forge := func(change func(*lifecycle.Swap, *lifecycle.Anchor)) func(*lifecycle.Swap) {
+		return func(s *lifecycle.Swap) {
+			a, err := lifecycle.DecodeAnchor(s.Anchor)
 			require.NoError(t, err)
 			change(s, &a)
-			s.anchor = a.encode()
+			s.Anchor = a.Encode()
 		}
 	}
-	drop := func(switchStep) { require.NoError(t, f.stored(shard).DropStage()) }
+	drop := func(lifecycle.SwapStep) { require.NoError(t, f.stored(shard).DropStage()) }
 	for _, c := range []struct {
 		says         string
 		stale, stops bool
-		change       func(*stateSwitch)
+		change       func(*lifecycle.Swap)
 	}{
-		{"it has applied", true, false, func(*stateSwitch) { f.enqueue(h, shard) }},
-		{"snapshot record", true, false, func(*stateSwitch) { f.cut(shard, 2) }},
-		{"not live", true, false, func(*stateSwitch) { drop("") }},
-		{"not live", true, true, func(s *stateSwitch) { s.after = drop }},
-		{"checksum", false, false, func(s *stateSwitch) { s.anchor[20]++ }},
-		{"anchor is of shard", false, false, forge(func(_ *stateSwitch, a *anchor) { a.shard++ })},
-		{"staged state", false, false, forge(func(s *stateSwitch, a *anchor) { s.index++; a.applied++; a.index++ })},
-		{"no place", false, false, forge(func(s *stateSwitch, a *anchor) {
-			delete(a.members.Addresses, s.key.Replica)
+		{"it has applied", true, false, func(*lifecycle.Swap) { f.enqueue(h, shard) }},
+		{"snapshot record", true, false, func(*lifecycle.Swap) { f.cut(shard, 2) }},
+		{"not live", true, false, func(*lifecycle.Swap) { drop("") }},
+		{"not live", true, true, func(s *lifecycle.Swap) { s.After = drop }},
+		{"checksum", false, false, func(s *lifecycle.Swap) { s.Anchor[20]++ }},
+		{"anchor is of shard", false, false, forge(func(_ *lifecycle.Swap, a *lifecycle.Anchor) { a.Shard++ })},
+		{"staged state", false, false, forge(func(s *lifecycle.Swap, a *lifecycle.Anchor) { s.Index++; a.Applied++; a.Index++ })},
+		{"no place", false, false, forge(func(s *lifecycle.Swap, a *lifecycle.Anchor) {
+			delete(a.Members.Addresses, s.Key.Replica)
 		})},
-		{"anchor's term", false, true, forge(func(_ *stateSwitch, a *anchor) { a.index, a.term = a.applied, 1<<20 })},
+		{"anchor's term", false, true, forge(func(_ *lifecycle.Swap, a *lifecycle.Anchor) { a.Index, a.Term = a.Applied, 1<<20 })},
 	} {
 		f.enqueue(h, shard)
 		f.awaitEqual(shard, 2)
 		s := f.fetch(shard, false)
-		s.placed = func() { t.Errorf("%s: the state was placed", c.says) }
+		s.Placed = func() { t.Errorf("%s: the state was placed", c.says) }
 		c.change(&s)
 		ran, _ := h.Reader(shard)
-		_, err := h.runner.switchState(t.Context(), s)
+		_, err := h.runner.Swap(t.Context(), s)
 		runs, _ := h.Reader(shard)
 		require.ErrorContains(t, err, c.says)
-		require.Equal(t, c.stale, errors.Is(err, errStaleFetch), c.says)
+		require.Equal(t, c.stale, errors.Is(err, lifecycle.ErrStaleFetch), c.says)
 		require.Equal(t, c.stops, runs != ran, c.says)
 		f.awaitEqual(shard, 2)
 	}
@@ -363,8 +369,8 @@ func testSwitchBesideTheHostsOtherWork(t *testing.T) {
 	f := startSwitchFleet(t, 2, 1)
 	shards, h := f.newShards(2, 2, 1), f.hosts[2]
 	shard := shards[0]
-	at := func(want switchStep, do func()) func(switchStep) {
-		return func(step switchStep) {
+	at := func(want lifecycle.SwapStep, do func()) func(lifecycle.SwapStep) {
+		return func(step lifecycle.SwapStep) {
 			if step == want {
 				do()
 			}
@@ -376,8 +382,8 @@ func testSwitchBesideTheHostsOtherWork(t *testing.T) {
 	s, started := f.fetch(shard, true), make(chan error, 1)
 	p, _ := h.roster.Placement(shard)
 	r, _ := p.OnHost(2)
-	s.after = at(switchStopped, func() { go func() { started <- h.runner.start(p, r) }() })
-	stopped, err := h.runner.switchState(t.Context(), s)
+	s.After = at(lifecycle.SwapStopped, func() { go func() { started <- h.runner.Start(p, r) }() })
+	stopped, err := h.runner.Swap(t.Context(), s)
 	require.NoError(t, errors.Join(err, <-started))
 	t.Logf("the replica was stopped for %v", stopped)
 	publisher.end()
@@ -385,16 +391,16 @@ func testSwitchBesideTheHostsOtherWork(t *testing.T) {
 
 	// A trouble has stopped the replica for good.
 	s = f.fetch(shard, true)
-	h.troubles.stuck(shard, &trouble{err: queue.ErrDamaged, forGood: true})
+	h.failures.Poison(shard, queue.ErrDamaged)
 	eventually(t, "the replica is stopped", func() bool { _, runs := h.SelfReplica(shard); return !runs })
 	f.spoil(shard)
-	s.placed = func() { h.troubles.forget(shard) }
+	s.Placed = func() { h.failures.Forget(shard) }
 	require.NoError(t, f.try(s))
 	f.awaitEqual(shard, 2)
 
 	// A stream has begun, whose directory the engine's start removes.
-	receive := h.transports.inbound.chunks(func(raftpb.Chunk) bool { return true })
-	chunk := raftpb.Chunk{ShardID: shard, ReplicaID: s.key.Replica, From: 1, Index: 99, ChunkCount: 9, FileSize: 1}
+	receive := h.transport.Receiver.Chunks(func(raftpb.Chunk) bool { return true })
+	chunk := raftpb.Chunk{ShardID: shard, ReplicaID: s.Key.Replica, From: 1, Index: 99, ChunkCount: 9, FileSize: 1}
 	s = f.fetch(shard, true)
 	require.True(t, receive(chunk))
 	require.NoError(t, f.try(s))
@@ -403,30 +409,30 @@ func testSwitchBesideTheHostsOtherWork(t *testing.T) {
 
 	// The queue is deleted.
 	s = f.fetch(shard, true)
-	s.after = at(switchCommitted, func() {
+	s.After = at(lifecycle.SwapCommitted, func() {
 		err := f.hosts[1].DeleteQueue(within(t, patience), catalog.DeleteQueue{OperationID: 99, Name: "a"})
 		require.NoError(t, err)
 		eventually(t, "the deletion is known", func() bool { p, _ := h.roster.Placement(shard); return p.Deleted })
 	})
 	require.Equal(t, code.NotReplica, f.refusedCode(f.try(s)))
 	eventually(t, "the replica is removed", func() bool {
-		return h.storage.journal.Get(s.key).Removed || h.Catalog().Forgotten(shard)
+		return h.storage.Journal.Get(s.Key).Removed || h.Catalog().Forgotten(shard)
 	})
-	left, err := h.storage.states.store.Shards()
+	left, err := h.storage.Store.Shards()
 	require.NoError(t, err)
 	require.Equal(t, shards[1:], left)
-	_, logged := h.engine.raftLog.Load().Marks(shard, s.key.Replica)
+	_, logged := h.engine.RaftLog().Marks(shard, s.Key.Replica)
 	require.False(t, logged)
 
 	// The host closes.
 	f.spoil(shards[1])
 	s = f.fetch(shards[1], true)
 	closed := make(chan error, 1)
-	s.after = at(switchHasTerm, func() {
+	s.After = at(lifecycle.SwapHasTerm, func() {
 		go func() { closed <- h.Close() }()
 		<-h.tasks.Context().Done()
 	})
-	_, err = h.runner.switchState(context.Background(), s)
+	_, err = h.runner.Swap(context.Background(), s)
 	require.Equal(t, code.ShuttingDown, f.refusedCode(err))
 	require.NoError(t, <-closed)
 	f.stop(2)

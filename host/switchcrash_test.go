@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/lifecycle"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
@@ -18,14 +19,14 @@ import (
 // and a heal, each by a merge and by an adoption.
 type switchCrashes struct {
 	switchFleet
-	orders []stateSwitch
+	orders []lifecycle.Swap
 	others map[uint64]diskImage
-	at     map[switchStep]diskImage // of host 2
+	at     map[lifecycle.SwapStep]diskImage // of host 2
 }
 
 func recordSwitches(t *testing.T) *switchCrashes {
 	f := startSwitchFleet(t, 2, 1)
-	c := &switchCrashes{switchFleet: f, others: map[uint64]diskImage{}, at: map[switchStep]diskImage{}}
+	c := &switchCrashes{switchFleet: f, others: map[uint64]diskImage{}, at: map[lifecycle.SwapStep]diskImage{}}
 	shards := f.newShards(6, 2, 1)
 	voters, members, heals := shards[:2], shards[2:4], shards[4:]
 	f.stop(2)
@@ -41,7 +42,7 @@ func recordSwitches(t *testing.T) *switchCrashes {
 	for i, shard := range shards {
 		listed, s := f.list(shard)
 		f.enqueue(f.hosts[1], shard) // to be replayed
-		if s.whole = i%2 == 0; slices.Contains(heals, shard) {
+		if s.Whole = i%2 == 0; slices.Contains(heals, shard) {
 			f.awaitEqual(shard, 2)
 			f.spoil(shard)
 		}
@@ -57,8 +58,8 @@ func recordSwitches(t *testing.T) *switchCrashes {
 }
 
 func (c *switchCrashes) switchInStep() {
-	steps := []switchStep{switchStopped, switchHasTerm, switchCommitted, switchSynced, switchRecorded}
-	wait, open := map[switchStep]func(){}, map[switchStep]func(){}
+	steps := []lifecycle.SwapStep{lifecycle.SwapStopped, lifecycle.SwapHasTerm, lifecycle.SwapCommitted, lifecycle.SwapSynced, lifecycle.SwapRecorded}
+	wait, open := map[lifecycle.SwapStep]func(){}, map[lifecycle.SwapStep]func(){}
 	for _, step := range steps {
 		wait[step], open[step] = barrier(c.t)
 	}
@@ -69,7 +70,7 @@ func (c *switchCrashes) switchInStep() {
 		}
 	}
 	for _, s := range c.orders {
-		s.after = func(step switchStep) {
+		s.After = func(step lifecycle.SwapStep) {
 			arrived <- nil
 			wait[step]()
 		}
@@ -103,17 +104,17 @@ func (c *switchCrashes) from(name string, image diskImage, test func(*testing.T)
 func (c *switchCrashes) resume(placed bool) {
 	c.start(2)
 	for _, s := range c.orders {
-		c.awaitRuns(s.key.Shard, 2)
-		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].storage.states.store.Staged(), s.key.Shard))
+		c.awaitRuns(s.Key.Shard, 2)
+		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].storage.Store.Staged(), s.Key.Shard))
 		if !placed {
 			var err error
-			s.stage, err = c.stored(s.key.Shard).Stage()
+			s.Stage, err = c.stored(s.Key.Shard).Stage()
 			require.NoError(c.t, err)
 			require.NoError(c.t, c.try(s))
 		}
-		marks, _ := c.hosts[2].LogMarks(s.key.Shard)
-		require.GreaterOrEqual(c.t, marks.Snapshot, s.index)
-		_, marked, err := c.stored(s.key.Shard).Mark()
+		marks, _ := c.hosts[2].LogMarks(s.Key.Shard)
+		require.GreaterOrEqual(c.t, marks.Snapshot, s.Index)
+		_, marked, err := c.stored(s.Key.Shard).Mark()
 		require.NoError(c.t, err)
 		require.False(c.t, marked)
 	}
@@ -122,10 +123,10 @@ func (c *switchCrashes) resume(placed bool) {
 func (c *switchCrashes) endEqualAndLead() {
 	c.start(1, 3)
 	for _, s := range c.orders {
-		c.awaitEqual(s.key.Shard, 2)
-		c.lead(s.key.Shard)
-		c.awaitEqual(s.key.Shard, 2)
-		require.Equal(c.t, s.key.Replica, c.replicaOn(s.key.Shard, 2), "the replica was not rebuilt")
+		c.awaitEqual(s.Key.Shard, 2)
+		c.lead(s.Key.Shard)
+		c.awaitEqual(s.Key.Shard, 2)
+		require.Equal(c.t, s.Key.Replica, c.replicaOn(s.Key.Shard, 2), "the replica was not rebuilt")
 	}
 }
 
@@ -137,9 +138,9 @@ func (c *switchCrashes) salvage() {
 	shards, err := s.Shards("")
 	require.NoError(c.t, err)
 	for i, order := range c.orders {
-		require.GreaterOrEqual(c.t, shards[i].Last, order.index)
+		require.GreaterOrEqual(c.t, shards[i].Last, order.Index)
 		require.NoError(c.t, s.Stream(shards[i], filepath.Join(c.t.TempDir(), "work"), func(z *queue.Frozen) error {
-			require.GreaterOrEqual(c.t, uint64(z.Meta.Applied), order.index)
+			require.GreaterOrEqual(c.t, uint64(z.Meta.Applied), order.Index)
 			return nil
 		}))
 	}
@@ -149,14 +150,14 @@ func TestSwitchSurvivesCrashes(t *testing.T) { fleettest.Run(t, testSwitchSurviv
 
 func testSwitchSurvivesCrashes(t *testing.T) {
 	c := recordSwitches(t)
-	committed, synced, recorded := c.at[switchCommitted], c.at[switchSynced], c.at[switchRecorded]
+	committed, synced, recorded := c.at[lifecycle.SwapCommitted], c.at[lifecycle.SwapSynced], c.at[lifecycle.SwapRecorded]
 	for _, crash := range []struct {
 		name   string
 		image  diskImage
 		placed bool
 	}{
-		{"kill after the stop", c.at[switchStopped], false},
-		{"kill after the term", c.at[switchHasTerm], false},
+		{"kill after the stop", c.at[lifecycle.SwapStopped], false},
+		{"kill after the term", c.at[lifecycle.SwapHasTerm], false},
 		{"kill after the state", committed, false},
 		{"power loss in the flush", committed.tornFlush(synced), false},
 		{"kill after the sync", synced, true},
@@ -176,9 +177,9 @@ func testSwitchSurvivesCrashes(t *testing.T) {
 		st, err := store.Open(filepath.Join(c.config(2).DataDir, datadir.StoreDir), store.Options{})
 		require.NoError(t, err)
 		for _, s := range c.orders {
-			shard, err := st.Shard(s.key.Shard)
+			shard, err := st.Shard(s.Key.Shard)
 			require.NoError(t, err)
-			setSwitchMark(t, shard, s.anchor[1:])
+			setSwitchMark(t, shard, s.Anchor[1:])
 		}
 		require.NoError(t, st.Close())
 		c.streams.Store(true)
@@ -187,7 +188,7 @@ func testSwitchSurvivesCrashes(t *testing.T) {
 	})
 
 	// Three images cover every step: stages alone, marks without records, and marks with records.
-	for _, step := range []switchStep{switchCommitted, switchSynced, switchRecorded} {
+	for _, step := range []lifecycle.SwapStep{lifecycle.SwapCommitted, lifecycle.SwapSynced, lifecycle.SwapRecorded} {
 		for _, part := range []string{datadir.LogDir, datadir.StoreDir} {
 			c.from(part+" gone after the "+string(step), c.at[step].without(part), func(*testing.T) { c.staysLost() })
 		}
@@ -199,16 +200,16 @@ func (c *switchCrashes) staysLost() {
 	c.start(1, 2) // A host gives its log up only while another copy answers. Without the witness nothing is rebuilt.
 	h := c.hosts[2]
 	for _, s := range c.orders {
-		eventually(c.t, "the replica is lost", func() bool { return h.storage.journal.Get(s.key).Lost })
-		before, _ := h.engine.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
+		eventually(c.t, "the replica is lost", func() bool { return h.storage.Journal.Get(s.Key).Lost })
+		before, _ := h.engine.RaftLog().Marks(s.Key.Shard, s.Key.Replica)
 		var err error
-		s.stage, err = c.stored(s.key.Shard).Stage()
+		s.Stage, err = c.stored(s.Key.Shard).Stage()
 		require.NoError(c.t, err)
-		s.whole, s.base = false, s.index // lets an empty stage pass too
-		require.ErrorIs(c.t, c.try(s), errLost)
-		after, _ := h.engine.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
+		s.Whole, s.Base = false, s.Index // lets an empty stage pass too
+		require.ErrorIs(c.t, c.try(s), lifecycle.ErrLost)
+		after, _ := h.engine.RaftLog().Marks(s.Key.Shard, s.Key.Replica)
 		require.Equal(c.t, before, after)
-		_, runs := h.SelfReplica(s.key.Shard)
+		_, runs := h.SelfReplica(s.Key.Shard)
 		require.False(c.t, runs)
 	}
 }

@@ -1,74 +1,20 @@
 package host
 
 import (
-	"encoding/binary"
-	"encoding/hex"
-	"hash/crc32"
-	"slices"
 	"testing"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/lifecycle"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 	"github.com/tierq/tierq/wal"
 )
 
-func sampleAnchor() anchor {
-	return anchor{shard: 7, applied: 3, index: 4, term: 5, members: raftpb.Membership{
-		ConfigChangeId: 2, Addresses: map[uint64]string{1: Target(10)}, Removed: map[uint64]bool{2: true},
-		Witnesses: map[uint64]string{3: Target(11)}, NonVotings: map[uint64]string{4: Target(12)},
-	}}
-}
-
-func TestGoldenAnchor(t *testing.T) {
-	b := sampleAnchor().encode()
-	require.Equal(t, "5451414e43480001"+
-		"0000000000000007"+"0000000000000003"+"0000000000000004"+"0000000000000005"+"0000000000000002"+
-		"000000000000000101000000000000000a"+"0000000000000002040000000000000000"+
-		"000000000000000303000000000000000b"+"000000000000000402000000000000000c"+"cf7310ff", hex.EncodeToString(b))
-	got, err := decodeAnchor(b)
-	require.NoError(t, err)
-	require.Equal(t, sampleAnchor(), got)
-	for i := range b {
-		_, err := decodeAnchor(b[:i])
-		require.Error(t, err, "cut at %d", i)
-		b[i] ^= 1
-		_, err = decodeAnchor(b)
-		require.Error(t, err, "flipped at %d", i)
-		b[i] ^= 1
-	}
-}
-
-func FuzzAnchor(f *testing.F) {
-	b := sampleAnchor().encode()
-	f.Add(b[:len(b)-crc32.Size])
-	f.Add(b[:anchorHeadBytes])
-	f.Fuzz(func(t *testing.T, b []byte) {
-		b = binary.BigEndian.AppendUint32(slices.Clone(b), crc32.Checksum(b, crcTable))
-		if a, err := decodeAnchor(b); err == nil {
-			require.Equal(t, b, a.encode())
-			require.NotEmpty(t, a.members.Addresses)
-			require.LessOrEqual(t, a.members.ConfigChangeId, a.index)
-		}
-	})
-}
-
-func TestAnchorAdmits(t *testing.T) {
-	for birth, want := range map[catalog.Birth][]queue.ReplicaID{
-		catalog.BirthInitial: {1}, catalog.BirthNonVoting: {1, 4, 5}, catalog.BirthWitness: nil,
-	} {
-		for id := queue.ReplicaID(1); id <= 5; id++ {
-			got := sampleAnchor().admits(catalog.Replica{ID: id, Birth: birth})
-			require.Equal(t, slices.Contains(want, id), got, "replica %d, born %s", id, birth)
-		}
-	}
-}
-
 // logWith opens the log of replica 1 of shard 7, and saves one entry for each term. The entries hold no valid command.
-func logWith(t *testing.T, dir string, state raftpb.State, terms ...uint64) anchoredLog {
+func logWith(t *testing.T, dir string, state raftpb.State, terms ...uint64) lifecycle.AnchoredLog {
 	log, err := wal.Open(wal.Options{Dir: dir})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, log.Close()) })
@@ -77,7 +23,7 @@ func logWith(t *testing.T, dir string, state raftpb.State, terms ...uint64) anch
 		u.EntriesToSave = append(u.EntriesToSave, raftpb.Entry{Index: uint64(i + 1), Term: term, Cmd: []byte("junk")})
 	}
 	require.NoError(t, log.SaveRaftState([]raftpb.Update{u}, 0))
-	return anchoredLog{log, replicaKey{Shard: 7, Replica: 1}}
+	return lifecycle.AnchoredLog{Log: log, Key: datadir.ReplicaKey{Shard: 7, Replica: 1}}
 }
 
 func TestRecordFollowsRaftsRestore(t *testing.T) {
@@ -100,25 +46,25 @@ func TestRecordFollowsRaftsRestore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir, boot := t.TempDir(), raftpb.Bootstrap{Join: true, Type: raftpb.OnDiskStateMachine}
 			l := logWith(t, dir, c.before, c.terms...)
-			require.NoError(t, l.log.SaveBootstrapInfo(7, 1, boot))
+			require.NoError(t, l.Log.SaveBootstrapInfo(7, 1, boot))
 			for range 2 {
-				require.NoError(t, l.saveRecord(a))
+				require.NoError(t, l.SaveRecord(a))
 				killed := takeImage(t, dir)
 				dir = t.TempDir()
 				killed.restore(t, dir)
 				l = logWith(t, dir, raftpb.State{})
-				saved, err := l.log.ReadRaftState(7, 1, 0)
+				saved, err := l.Log.ReadRaftState(7, 1, 0)
 				require.NoError(t, err)
 				require.Equal(t, c.after, saved.State)
-				marks, _ := l.log.Marks(7, 1)
+				marks, _ := l.Log.Marks(7, 1)
 				require.Equal(t, wal.Marks{Commit: c.after.Commit, Last: c.last, SnapshotIndex: 4}, marks)
-				got, err := l.log.GetBootstrapInfo(7, 1)
+				got, err := l.Log.GetBootstrapInfo(7, 1)
 				require.NoError(t, err)
 				require.Equal(t, boot, got)
 			}
 		})
 	}
-	require.ErrorContains(t, logWith(t, t.TempDir(), state(5, 0, 4), 1, 2, 2, 2).saveRecord(a), "committed entry 4")
+	require.ErrorContains(t, logWith(t, t.TempDir(), state(5, 0, 4), 1, 2, 2, 2).SaveRecord(a), "committed entry 4")
 }
 
 // The log has a conflicting tail at first, and then a record above the state's index.
@@ -129,8 +75,8 @@ func TestSalvageSkipsWhatAnAnchorCovers(t *testing.T) {
 	defer st.Close()
 	shard, err := st.Shard(7)
 	require.NoError(t, err)
-	setSwitchMark(t, shard, a.encode())
-	_, marked, err := markedAnchor(shard)
+	setSwitchMark(t, shard, a.Encode())
+	_, marked, err := lifecycle.MarkedAnchor(shard)
 	require.ErrorContains(t, err, "the state at index 0")
 	require.False(t, marked, "a mark without its state must not replace the log")
 	m, err := queue.Open(shard, queue.Options{})
@@ -140,10 +86,10 @@ func TestSalvageSkipsWhatAnAnchorCovers(t *testing.T) {
 	_, err = m.Apply(3, cmd)
 	require.NoError(t, err)
 
-	s := &Salvage{log: l.log, store: st}
+	s := &Salvage{log: l.Log, store: st}
 	apply := func(index queue.Index, cmd []byte) error { _, err := m.Apply(index, cmd); return err }
 	require.NoError(t, s.eachOfTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 6}, apply))
-	require.NoError(t, l.saveRecord(a))
+	require.NoError(t, l.SaveRecord(a))
 	require.NoError(t, s.eachOfTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 4}, apply))
 	require.EqualValues(t, 3, m.Meta().Applied)
 }
@@ -153,4 +99,11 @@ func setSwitchMark(t *testing.T, shard *store.Shard, mark []byte) {
 	require.NoError(t, err)
 	stage.SetMark(mark)
 	require.NoError(t, stage.Merge(nil))
+}
+
+func sampleAnchor() lifecycle.Anchor {
+	return lifecycle.Anchor{Shard: 7, Applied: 3, Index: 4, Term: 5, Members: raftpb.Membership{
+		ConfigChangeId: 2, Addresses: map[uint64]string{1: Target(10)}, Removed: map[uint64]bool{2: true},
+		Witnesses: map[uint64]string{3: Target(11)}, NonVotings: map[uint64]string{4: Target(12)},
+	}}
 }

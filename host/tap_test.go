@@ -142,7 +142,7 @@ func (l *lagging) publish(messages, bodyBytes int) {
 func (l *lagging) outrunLog() {
 	l.t.Helper()
 	marks, _ := l.writer.LogMarks(l.shard)
-	log, err := l.writer.engine.nodeHost.GetLogReader(l.shard)
+	log, err := nodeHostOf(l.writer).GetLogReader(l.shard)
 	require.NoError(l.t, err)
 	for first := uint64(0); first <= marks.Last+1; first, _ = log.GetRange() {
 		l.publish(1, 1)
@@ -150,7 +150,7 @@ func (l *lagging) outrunLog() {
 }
 
 func (l *lagging) term() uint64 {
-	_, term := l.writer.engine.ownLeader(l.shard)
+	_, term := l.writer.engine.OwnLeader(l.shard)
 	return term
 }
 

@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lni/dragonboat/v4/client"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/hosttest"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
@@ -39,7 +41,7 @@ func testLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 	f.enqueue(f.hosts[1], shard)
 	f.equal(shard, 1, 2)
 	cfg := *f.hosts[1].cfg
-	_, term := f.hosts[1].engine.ownLeader(shard)
+	_, term := f.hosts[1].engine.OwnLeader(shard)
 	stamp, err := f.hosts[1].Stamp(shard)
 	require.NoError(t, err)
 	command, err := queue.EncodeCommand(nil, &queue.Retention{Stamp: stamp})
@@ -60,12 +62,12 @@ func testLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 					return
 				}
 			}
-			task.Pause(h.tasks.Context(), time.Millisecond)      // Each proposal brings a step at once.
-			if run, err := h.engine.running(shard); err == nil { // for the next step
-				_, _ = h.engine.nodeHost.Propose(run.session, command, time.Second)
+			task.Pause(h.tasks.Context(), time.Millisecond)          // Each proposal brings a step at once.
+			if run, err := h.engine.FullReplica(shard); err == nil { // for the next step
+				_, _ = nodeHostOf(h).Propose(*hosttest.Field[*client.Session](run, "session"), command, time.Second)
 			}
 		}
-		h.engine.steps.beforeSave.Store(&before)
+		hosttest.Field[atomic.Pointer[func([]raftpb.Update)]](h.engine, "progress", "beforeSave").Store(&before)
 	}
 	f.open(cfg)
 	eventually(t, "the new term is saved", saved.Load)

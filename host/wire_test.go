@@ -5,11 +5,15 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/lni/dragonboat/v4"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/election"
+	"github.com/tierq/tierq/host/internal/hosttest"
 	"github.com/tierq/tierq/host/internal/moves"
 	"github.com/tierq/tierq/internal/fleettest"
 )
@@ -23,18 +27,10 @@ func closedHost(t *testing.T, cfg Config) *RaftHost {
 	return h
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // beforeMoveReport lets a test keep the report of a move's step from the catalog, as a crash would.
 func beforeMoveReport(h *RaftHost, before func(catalog.Move, catalog.MoveEvent) error) {
-	h.reconciler.mover.Catalog = hookedCatalog{h.catalog, func(r *catalog.MoveReport) error {
+	mover := *hosttest.Field[*moves.Mover](h.reconciler, "mover")
+	mover.Catalog = hookedCatalog{h.catalog, func(r *catalog.MoveReport) error {
 		return before(catalog.Move{Shard: r.Shard, To: r.To}, r.Event)
 	}}
 }
@@ -60,11 +56,18 @@ func testEveryPartIsWired(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, h.Close()) }()
 
-	optional := []string{"CacheOptions.OnChange", "Mover.OnLeave", "Clock.ahead", "reconciler.beforeRemovedReport"}
+	optional := []string{
+		"CacheOptions.OnChange", "Mover.OnLeave", "Clock.ahead", "Reconciler.beforeRemovedReport",
+		"Status.refusal",
+	}
+	// A part keeps settings and callbacks in fields of these names. Config may leave those nil.
+	settings := []string{"cfg", "opts", "onHealth", "onEnded", "onHandOver", "onWake", "onInstalled", "fetcher"}
 	isPart := func(typ reflect.Type) bool {
 		name, ours := strings.CutPrefix(typ.PkgPath(), reflect.TypeFor[RaftHost]().PkgPath())
-		packages := []string{"", "/internal/roster", "/internal/forming", "/internal/standing", "/internal/moves"}
-		return ours && slices.Contains(packages, name) && typ != reflect.TypeFor[Config]()
+		// The other packages are libraries with constructors of their own, which wire does not fill.
+		libraries := []string{"cold", "datadir", "diskspace", "flow", "health", "lineage", "logpin", "task"}
+		part, internal := strings.CutPrefix(name, "/internal/")
+		return ours && (name == "" || internal && !slices.Contains(libraries, part))
 	}
 	seen := map[reflect.Type]bool{}
 	var walk func(v reflect.Value)
@@ -75,16 +78,27 @@ func testEveryPartIsWired(t *testing.T) {
 		if v.Kind() != reflect.Struct || !isPart(v.Type()) || seen[v.Type()] {
 			return
 		}
-		seen[v.Type()] = v.Type() != reflect.TypeFor[service]() // each part has its own copy
+		seen[v.Type()] = true
 		for field, value := range v.Fields() {
+			if slices.Contains(settings, field.Name) {
+				continue
+			}
 			name := v.Type().Name() + "." + field.Name
 			switch value.Kind() {
 			case reflect.Pointer, reflect.Interface, reflect.Func, reflect.Chan:
-				require.False(t, value.IsNil() && !slices.Contains(optional, name) && field.Name != "refusal", name)
+				require.False(t, value.IsNil() && !slices.Contains(optional, name), name)
 			}
 			walk(value)
 		}
 	}
 	walk(reflect.ValueOf(h))
 	require.True(t, seen[reflect.TypeFor[moves.Mover]()], "the walk reaches the parts of parts")
+	require.True(t, seen[reflect.TypeFor[election.Observer]()])
 }
+
+func nodeHostOf(h *RaftHost) *dragonboat.NodeHost {
+	return *hosttest.Field[*dragonboat.NodeHost](h.engine, "nodeHost")
+}
+
+// setLowDisk says that the disk is nearly full, or not, as the Raft log would.
+func setLowDisk(h *RaftHost, low bool) { hosttest.Field[atomic.Bool](h.storage.Disk, "low").Store(low) }

@@ -111,6 +111,58 @@ var rules = map[string]rule{
 	"host/internal/moves": {ours: []string{"queue", "queue/code", "host/catalog", "host/event", "host/peer",
 		"host/internal/fleetview", "host/internal/quarantine", "host/internal/task"}},
 
+	// The parts of a host. Each imports only parts that stand before it.
+	"host/internal/env":   {ours: inHost("task")},
+	"host/internal/clock": {ours: inHost("datadir task", "host/event", "queue", "queue/code")},
+	"host/internal/engine": {ours: inHost(
+		"clock datadir env fleetview flow health moves task",
+		"host/catalog", "host/event", "host/peer", "queue", "queue/code", "wal", "witness",
+	), dragonboat: true},
+	"host/internal/storage": {ours: inHost(
+		"bootstrap datadir diskspace engine env fleetview lineage task",
+		"host/catalog", "host/event", "host/peer", "host/peer/peerv1", "queue", "queue/code", "queue/store",
+		"wal",
+	)},
+	"host/internal/tracker": {ours: inHost(
+		"engine env fleetview quarantine",
+		"host/catalog", "host/peer", "queue",
+	), dragonboat: true},
+	"host/internal/election": {ours: inHost(
+		"engine env fleetview health moves quarantine task tracker",
+		"host/catalog", "host/peer", "queue", "queue/code",
+	), dragonboat: true},
+	"host/internal/quiesce": {ours: inHost(
+		"election engine env fleetview health quarantine task tcpinfo tracker",
+		"host/catalog", "host/peer", "queue",
+	), dragonboat: true},
+	"host/internal/coldstart": {ours: inHost(
+		"cold datadir engine env fleetview storage task tracker",
+		"host/catalog", "host/peer", "queue", "queue/code", "queue/store",
+	), dragonboat: true},
+	"host/internal/transport": {ours: inHost(
+		"coldstart datadir election engine env fleetview logpin quarantine quiesce storage task tracker",
+		"host/catalog", "host/event", "host/peer", "host/raftnet", "queue", "queue/certs",
+	), dragonboat: true},
+	"host/internal/lifecycle": {ours: inHost(
+		"coldstart datadir diskspace election engine env fleetview logpin moves quarantine quiesce storage "+
+			"task tracker transport",
+		"host/catalog", "host/event", "host/peer", "queue", "queue/code", "queue/replica", "queue/store", "wal",
+		"witness",
+	), dragonboat: true},
+	"host/internal/catchup": {ours: inHost(
+		"datadir diskspace election engine env fleetview lifecycle logpin quarantine storage task transport",
+		"host/catalog", "host/event", "host/peer", "queue", "queue/code", "queue/store",
+	)},
+	"host/internal/reconcile": {ours: inHost(
+		"catchup cold coldstart datadir election engine env fleetview lifecycle logpin moves quarantine "+
+			"quiesce storage task tracker transport",
+		"host/catalog", "host/event", "host/peer", "queue", "queue/code", "queue/store",
+	), dragonboat: true},
+	"host/internal/hosttest": {ours: inHost(
+		"datadir engine env fleetview quarantine",
+		"host/catalog", "queue",
+	), dragonboat: true},
+
 	"host/event": {},
 	"host/catalog": {ours: []string{"wal", "witness", "queue", "queue/code", "queue/store",
 		"queue/replica"}, dragonboat: true},
@@ -239,6 +291,14 @@ var rules = map[string]rule{
 	"test/internal/sqsuser": {ours: []string{"queue/api/...", "queue/client", "test/internal/rig"}},
 }
 
+// inHost returns the paths of the named packages of host/internal, followed by some other paths.
+func inHost(names string, others ...string) (paths []string) {
+	for name := range strings.FieldsSeq(names) {
+		paths = append(paths, "host/internal/"+name)
+	}
+	return append(paths, others...)
+}
+
 type pkg struct {
 	ImportPath string
 	Name       string
@@ -270,6 +330,8 @@ func check(t *testing.T, name string, r rule, imp string) {
 	case strings.HasPrefix(imp, "github.com/cockroachdb/pebble/") && !strings.HasPrefix(imp, "github.com/cockroachdb/pebble/v2"),
 		imp == "github.com/cockroachdb/pebble":
 		t.Errorf("%s imports pebble v1 (%s): it breaks the Raft engine's build, use pebble/v2", name, imp)
+	case imp == module+"/host/internal/hosttest":
+		t.Errorf("%s imports %s: only tests may", name, imp)
 	case imp == module+"/queue/stdlog" && r.dragonboat: // It goes with the engine.
 	case imp == module+"/internal/advice": // Any package may advise a command.
 	case imp == module+"/internal/network", imp == module+"/internal/waitlock": // They stand in for net and sync.

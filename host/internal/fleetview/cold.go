@@ -59,3 +59,8 @@ func (r *Roster) coldLeader(shard, knownTerm uint64) (leader queue.ReplicaID, te
 	}
 	return leader, best.Term
 }
+
+// IsFullVoter says whether a replica stores messages, votes, and has not left its shard.
+func IsFullVoter(r catalog.Replica) bool {
+	return r.Birth != catalog.BirthWitness && r.Votes() && !r.State.Gone()
+}

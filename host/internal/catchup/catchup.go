@@ -1,0 +1,335 @@
+package catchup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/election"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/lifecycle"
+	"github.com/tierq/tierq/host/internal/logpin"
+	"github.com/tierq/tierq/host/internal/quarantine"
+	"github.com/tierq/tierq/host/internal/storage"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/internal/transport"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+)
+
+const (
+	// checkEvery is how often a host looks at fetches and holds. A host without any rests.
+	checkEvery = 50 * time.Millisecond
+	// fetchSilence is how long the fetches of a silent host still count.
+	fetchSilence = 10 * time.Second
+	// probeTicks bounds the time from one placeholder of a leader to the next.
+	probeTicks = 20
+)
+
+// Manager runs this host's fetches, and holds its logs for the fetches of all hosts (host/DESIGN.md#catch-up).
+type Manager struct {
+	*env.Env
+	engine      *engine.Engine
+	disk        *storage.Disk
+	journal     *datadir.Journal
+	verdicts    *storage.Verdicts
+	store       *store.Store // nil on a witness host
+	peers       *peer.Peers
+	roster      *fleetview.Roster
+	standings   *quarantine.Table
+	transfer    *election.LeaderTransfer
+	outbound    *transport.SnapshotSender
+	failures    *lifecycle.Failures
+	isolation   *lifecycle.Isolation
+	runner      *lifecycle.Runner
+	fetcher     Fetcher
+	onInstalled func(shard uint64)
+
+	pins  *logpin.Table
+	wake  task.Signal
+	slots chan struct{} // a token for each fetch that runs
+	jobs  sync.Map      // shard → *fetchJob; only run adds to it
+	// healedOnce holds the replicas whose damage was healed in place. Further damage gets a rebuild.
+	healedOnce sync.Map
+
+	fetched, healed, givenUp atomic.Uint64
+}
+
+// Options are the parts and callbacks that a Manager uses.
+type Options struct {
+	Engine    *engine.Engine
+	Storage   *storage.Storage
+	Peers     *peer.Peers
+	Roster    *fleetview.Roster
+	Standings *quarantine.Table
+	Transfer  *election.LeaderTransfer
+	Snapshots *transport.SnapshotSender
+	Runner    *lifecycle.Runner
+	Failures  *lifecycle.Failures
+	Isolation *lifecycle.Isolation
+	// Pins is a table from NewPins, and Wake the signal by which other parts wake the Manager.
+	Pins *logpin.Table
+	Wake task.Signal
+	// Fetcher and OnInstalled are those of host.Config. Each may be nil.
+	Fetcher     Fetcher
+	OnInstalled func(shard uint64)
+}
+
+// New returns a Manager that does nothing before Run.
+func New(e *env.Env, o Options) *Manager {
+	s := o.Storage
+	return &Manager{
+		Env: e, engine: o.Engine, disk: s.Disk, journal: s.Journal, verdicts: s.Verdicts, store: s.Store, peers: o.Peers,
+		roster: o.Roster, standings: o.Standings, transfer: o.Transfer, outbound: o.Snapshots, failures: o.Failures,
+		isolation: o.Isolation, runner: o.Runner, fetcher: o.Fetcher, onInstalled: o.OnInstalled, pins: o.Pins,
+		wake: o.Wake, slots: make(chan struct{}, transport.SnapshotsAtOnce),
+	}
+}
+
+// NewPins returns the table of pinned logs for an engine that ticks every rtt. A pin outlasts the pause between two
+// probes of a follower, each of which renews it. The table is made first, because the transport and the compactor use it.
+func NewPins(rtt time.Duration) *logpin.Table {
+	return &logpin.Table{Lapse: 3*time.Second + probeTicks*rtt}
+}
+
+// Forget drops what the Manager remembers of a replica whose shard is gone.
+func (c *Manager) Forget(key datadir.ReplicaKey) { c.healedOnce.Delete(key) }
+
+func (c *Manager) Wake() { c.wake.Notify() }
+
+// Enabled says whether this host fetches and serves states. A switch cannot write its record to a stock log.
+func (c *Manager) Enabled() bool {
+	return c.fetcher != nil && c.store != nil && c.engine.RaftLog() != nil
+}
+
+func (c *Manager) Run(ctx context.Context) {
+	for c.Enabled() {
+		c.beginJobs()
+		fetches := c.Fetches()
+		c.UpdatePins(fetches)
+		c.jobs.Range(func(_, j any) bool {
+			j.(*job).review()
+			return true
+		})
+		var tick <-chan time.Time
+		if stages := c.dropStages(); stages+len(fetches)+len(c.pins.All()) > 0 {
+			tick = time.After(checkEvery)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		case <-c.wake:
+		}
+	}
+}
+
+// beginJobs gives a job to each replica of this host that is invited, or is to be healed.
+func (c *Manager) beginJobs() {
+	for _, s := range c.isolation.Reports() {
+		c.begin(datadir.ReplicaKey{Shard: s.Shard, Replica: s.Replica})
+	}
+	for _, d := range c.failures.Damaged() {
+		c.begin(datadir.ReplicaKey{Shard: d.Shard, Replica: d.Replica})
+	}
+	for _, host := range c.roster.Catalog().Hosts() {
+		told, _ := c.peers.CatchUp(host.ID)
+		for _, i := range told.Invitations {
+			c.begin(datadir.ReplicaKey{Shard: i.Shard, Replica: i.Replica})
+		}
+	}
+}
+
+func (c *Manager) begin(key datadir.ReplicaKey) {
+	if _, runs := c.jobs.Load(key.Shard); runs || !c.stays(key) {
+		return
+	}
+	heal := c.needsHeal(key)
+	if _, invited := c.invitation(key); !heal && (!invited || c.isCaughtUp(key.Shard)) {
+		return
+	}
+	j := newJob(c, key, heal)
+	c.jobs.Store(key.Shard, j)
+	c.Tasks.Go(func(ctx context.Context) {
+		j.run(ctx)
+		c.jobs.Delete(key.Shard)
+		c.peers.ReportSoon()
+		c.Wake()
+	})
+}
+
+// stays says whether a replica is this host's, and its data are neither lost nor being removed.
+func (c *Manager) stays(key datadir.ReplicaKey) bool {
+	rec := c.journal.Get(key)
+	return key.Replica != 0 && c.roster.Present(key.Shard) == key && !rec.Lost && !rec.Removing
+}
+
+func (c *Manager) needsHeal(key datadir.ReplicaKey) bool {
+	return c.verdicts.Get(key).Heal || c.failures.IsDamaged(key.Shard)
+}
+
+// invitation returns the leader's invitation of a replica of this host, unless the leader's log reaches the replica.
+func (c *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
+	_, leader, _, _ := c.roster.Leader(key.Shard)
+	told, age := c.peers.CatchUp(leader)
+	marks, runs := c.engine.LogMarks(key.Shard)
+	for _, i := range told.Invitations {
+		if (datadir.ReplicaKey{Shard: i.Shard, Replica: i.Replica}) == key {
+			return i, runs && age < fetchSilence && max(marks.Commit, marks.Snapshot)+1 < i.First
+		}
+	}
+	return peer.Invitation{}, false
+}
+
+// isCaughtUp says whether this host's replica has applied all that its leader last reported.
+func (c *Manager) isCaughtUp(shard uint64) bool {
+	run, err := c.engine.FullReplica(shard)
+	_, leader, _, _ := c.roster.Leader(shard)
+	report, told := c.peers.Reported(leader, shard)
+	return err == nil && (leader == c.HostID || told && run.Applied() >= max(report.Applied, 1))
+}
+
+func (c *Manager) UpdatePins(all []peer.FetchReport) {
+	var fetches []logpin.Fetch
+	heldLogs := map[uint64]int64{}
+	for _, r := range all {
+		f := logpin.Fetch{
+			Key: logpin.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
+			Waiting: r.Phase == peer.PhaseWaiting, GivenUp: r.Phase == peer.PhaseGivenUp,
+		}
+		if run, err := c.engine.FullReplica(r.Shard); err == nil {
+			f.Applied = run.Applied()
+		} else if r.Host != c.HostID {
+			continue
+		}
+		log, _ := c.engine.RaftLog().Replica(r.Shard, c.roster.Present(r.Shard).Replica)
+		f.LogBytes = uint64(log.EntryBytes)
+		fetches = append(fetches, f)
+		if c.pins.Holds(r.Shard) {
+			heldLogs[r.Shard] = log.EntryBytes
+		}
+	}
+	spare, left := c.disk.Spare(), c.disk.LogBound().HeldBytes()
+	for _, bytes := range heldLogs {
+		if left -= bytes; left < 0 {
+			spare = 0 // ends the holds whose logs have grown
+		}
+	}
+	for key, s := range c.pins.Update(fetches, spare, time.Now()) {
+		c.peers.ReportSoon()
+		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, logpin.ErrGivenUp) {
+			c.Log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
+				event.Is("hold-ended"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica),
+				zap.Error(s.Refused))
+		}
+	}
+}
+
+// dropStages frees the stages that no fetch will use, and returns how many stages there were.
+func (c *Manager) dropStages() int {
+	staged := c.store.Staged()
+	for _, shard := range staged {
+		if _, runs := c.jobs.Load(shard); !runs && (!c.stays(c.roster.Present(shard)) || c.isCaughtUp(shard)) {
+			c.dropStage(shard)
+		}
+	}
+	return len(staged)
+}
+
+func (c *Manager) dropStage(shard uint64) {
+	s, err := c.store.Shard(shard)
+	if err == nil {
+		err = s.DropStage()
+	}
+	if err != nil {
+		c.Log.Debug("a stage is not dropped yet", zap.Uint64("shard", shard), zap.Error(err))
+	}
+}
+
+// OnSnapshotChunk ends the fetch of a shard whose leader sends the whole state.
+func (c *Manager) OnSnapshotChunk(shard uint64) {
+	if j, ok := c.jobs.Load(shard); ok {
+		j.(*job).cancel(errStreamed)
+	}
+}
+
+// Report returns what this host tells the others.
+func (c *Manager) Report() peer.CatchUp {
+	out := peer.CatchUp{Able: c.Enabled()}
+	c.jobs.Range(func(_, j any) bool {
+		out.Fetches = append(out.Fetches, j.(*job).status.get())
+		return true
+	})
+	for key, s := range c.pins.All() {
+		i := peer.Invitation{Shard: key.Shard, Replica: key.Replica, First: s.First}
+		if s.Held {
+			i.HeldFrom = max(s.From, 1)
+		}
+		if s.First != 0 && s.Refused == nil {
+			out.Invitations = append(out.Invitations, i)
+		}
+	}
+	return out
+}
+
+func (c *Manager) reportOf(hostID uint64) (told peer.CatchUp, age time.Duration) {
+	if hostID == c.HostID {
+		return c.Report(), 0
+	}
+	return c.peers.CatchUp(hostID)
+}
+
+// HealsInPlace says whether a wrong or damaged replica is left to its own host, and is not rebuilt.
+func (c *Manager) HealsInPlace(shard uint64, id queue.ReplicaID) bool {
+	hostID, _ := c.roster.HostOf(shard, id)
+	told, _ := c.reportOf(hostID)
+	return told.Able && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
+		return f.Shard == shard && f.Heal && f.Phase == peer.PhaseGivenUp
+	})
+}
+
+// Fetches implements RaftHost.Fetches.
+func (c *Manager) Fetches() (all []peer.FetchReport) {
+	for _, host := range c.roster.Catalog().Hosts() {
+		if told, age := c.reportOf(host.ID); age < fetchSilence {
+			all = append(all, told.Fetches...)
+		}
+	}
+	slices.SortFunc(all, func(a, b peer.FetchReport) int {
+		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Host, b.Host))
+	})
+	return all
+}
+
+// Stats are a host's numbers for metrics.
+type Stats struct {
+	// Fetched, Healed and GivenUp count how this host's fetches have ended.
+	Fetched, Healed, GivenUp uint64
+	// StreamedBytes counts the whole states of queues that this host has sent through Raft.
+	StreamedBytes uint64
+	// Holds is the number of replicas for which this host keeps a log now.
+	Holds int
+}
+
+// Stats implements RaftHost.CatchUpStats.
+func (c *Manager) Stats() Stats {
+	s := Stats{Fetched: c.fetched.Load(), Healed: c.healed.Load(), GivenUp: c.givenUp.Load(),
+		StreamedBytes: c.outbound.SentBytes()}
+	for _, state := range c.pins.All() {
+		if state.Held {
+			s.Holds++
+		}
+	}
+	return s
+}

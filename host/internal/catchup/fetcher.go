@@ -1,0 +1,76 @@
+package catchup
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue/store"
+)
+
+// Fetcher brings a shard's state from other hosts into a stage, beside Raft (host/DESIGN.md#catch-up).
+type Fetcher interface {
+	// Fetch returns soon after ctx ends. After an error the stage keeps what has arrived.
+	Fetch(context.Context, FetchOrder) (Fetched, error)
+}
+
+// FetchOrder asks for a shard's state at MinIndex or later.
+type FetchOrder struct {
+	Shard, MinIndex uint64
+	// Own is the replica's present state. The caller closes it.
+	Own *store.Snapshot
+	// Stage may hold anything from earlier tries.
+	Stage *store.Stage
+	// Heal says that no record of Own may be trusted. The result is then whole.
+	Heal bool
+	// Sources returns the hosts that may serve now, the leader's host last.
+	Sources func() []uint64
+	// Room is told the bytes that are still to be written, before the first write and on the way. Fetch wraps its
+	// error.
+	Room func(bytes uint64) error
+	// Progress is called at least once a second while work gets done.
+	Progress func(peer.FetchProgress)
+}
+
+// Fetched describes a complete and durable stage.
+type Fetched struct {
+	// Index and Anchor are those of the listing source's RaftHost.Listing.
+	Index  uint64
+	Anchor []byte
+	// Whole says that the stage is the state. Otherwise the state is Own without Drop, and with the stage's keys.
+	Whole bool
+	Drop  []store.Range
+}
+
+func hasShard(damaged []peer.DamagedReplica, shard uint64) bool {
+	return slices.ContainsFunc(damaged, func(d peer.DamagedReplica) bool { return d.Shard == shard })
+}
+
+// sources returns the other hosts that may serve a shard's state, the leader's host last. unable counts the hosts that
+// only their version or their kind of log keeps from serving.
+func (c *Manager) sources(shard uint64) (hosts []uint64, unable int) {
+	p, _ := c.roster.Placement(shard)
+	_, leader, _, _ := c.roster.Leader(shard)
+	ofLeader, _ := c.peers.CatchUp(leader)
+	for _, r := range p.Replicas {
+		if r.HostID == c.HostID || r.Birth == catalog.BirthWitness || !c.roster.Runs(shard, r.ID, r.HostID) {
+			continue
+		}
+		told, _ := c.peers.CatchUp(r.HostID)
+		report, _ := c.peers.Reported(r.HostID, shard)
+		behind := report.Applied == 0 || slices.ContainsFunc(ofLeader.Invitations, func(i peer.Invitation) bool {
+			return i.Shard == shard && report.LastIndex+1 < i.First
+		})
+		switch {
+		case behind || c.standings.Withholds(shard, r.ID) || hasShard(c.peers.Damaged(r.HostID), shard):
+		case !told.Able:
+			unable++
+		case r.HostID == leader:
+			hosts = append(hosts, r.HostID)
+		default:
+			hosts = slices.Insert(hosts, 0, r.HostID)
+		}
+	}
+	return hosts, unable
+}

@@ -1,0 +1,81 @@
+package catchup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/lifecycle"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/store"
+)
+
+const (
+	// listingScanBytes is the size of log above which a new snapshot record is cheaper than reading the entries.
+	listingScanBytes = 64 << 20
+	// listingPause is the time between two looks at a replica that cannot list yet.
+	listingPause = 20 * time.Millisecond
+)
+
+// Listing implements RaftHost.Listing.
+func (c *Manager) Listing(
+	ctx context.Context, shard, minIndex uint64,
+) (s *store.Snapshot, index uint64, anchor []byte, err error) {
+	if !c.engine.Enter() {
+		return nil, 0, nil, task.ShuttingDown()
+	}
+	defer c.engine.Leave()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.Tasks.Context(), cancel)()
+	for ; ctx.Err() == nil; task.Pause(ctx, listingPause) {
+		if s, a, err := c.listOnce(ctx, shard, minIndex); err == nil {
+			return s, a.Applied, a.Encode(), nil
+		} else if !errors.Is(err, lifecycle.ErrNotListable) {
+			return nil, 0, nil, err
+		}
+	}
+	if c.Tasks.Stopped() {
+		return nil, 0, nil, task.ShuttingDown()
+	}
+	return nil, 0, nil, &code.Error{
+		Code: code.DeadlineExceeded, Effect: code.EffectNone, Text: lifecycle.ErrNotListable.Error(), Cause: ctx.Err(),
+	}
+}
+
+func (c *Manager) listOnce(ctx context.Context, shard, minIndex uint64) (*store.Snapshot, lifecycle.Anchor, error) {
+	run, err := c.engine.FullReplica(shard)
+	if err != nil {
+		return nil, lifecycle.Anchor{}, err
+	}
+	l := lifecycle.AnchoredLog{Log: c.engine.RaftLog(), Key: run.Key()}
+	if _, open := run.State(); !open {
+		return nil, lifecycle.Anchor{}, engine.NotReplica(shard)
+	} else if l.Log == nil {
+		return nil, lifecycle.Anchor{}, lifecycle.ErrStockLog
+	}
+	// The cheap test comes first, since a replica that is behind is asked again and again.
+	if reach, err := l.Reach(run.Applied()); err != nil {
+		return nil, lifecycle.Anchor{}, err
+	} else if reach < minIndex {
+		return nil, lifecycle.Anchor{}, lifecycle.ErrNotListable
+	}
+	if l.Log.EntryBytes(shard, l.Key.Replica) > listingScanBytes {
+		c.engine.SnapshotWithoutCompaction(ctx, shard)
+	}
+	state, err := c.store.Shard(shard)
+	if err != nil {
+		return nil, lifecycle.Anchor{}, err
+	}
+	s := state.Snapshot()
+	a, err := l.AnchorOf(ctx, s)
+	if now, _ := c.engine.FullReplica(shard); err == nil && (now != run || a.Index < minIndex || l.Doubts(state, a)) {
+		err = lifecycle.ErrNotListable
+	}
+	if err != nil {
+		return nil, lifecycle.Anchor{}, errors.Join(err, s.Close())
+	}
+	return s, a, nil
+}

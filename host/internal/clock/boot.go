@@ -1,0 +1,76 @@
+package clock
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
+)
+
+// A machine may boot with a wrong clock, which NTP corrects a little later. The rules of this file cover the time in
+// which no other host can tell (host/DESIGN.md#clocks).
+const (
+	// clockSyncWait is the time that NTP gets after a boot, and that the other hosts of a growing single server get for
+	// their first answer.
+	clockSyncWait = 2 * time.Minute
+	// clockRecordEvery is how often the confirmed time is written to the data directory.
+	clockRecordEvery = 5 * time.Minute
+	// rebootGap is how far the clock may be ahead of that record after an ordinary reboot.
+	rebootGap = 15 * time.Minute
+	// recordSlack is how far a right clock may be behind that record.
+	recordSlack = time.Minute
+)
+
+// clockStart is what a clock knows of the time before this process.
+type clockStart struct {
+	boot     time.Duration // boot time of the process's start
+	recorded int64         // the last confirmed time of an earlier process, in Unix ms; 0 if there is none
+}
+
+// suspects compares the wall clock of a machine that has just booted with the record. A clock that is behind the record
+// is wrong. A clock that is far ahead is wrong, or the machine was off for that long.
+func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool) {
+	if s.recorded == 0 || boot >= clockSyncWait {
+		return false, false
+	}
+	return wall < s.recorded-recordSlack.Milliseconds(), wall > s.recorded+rebootGap.Milliseconds()
+}
+
+// judgeAloneLocked decides about a wall clock that no other host's answer can be compared with.
+func (c *Clock) judgeAloneLocked(wall int64, now, step time.Duration) (refused, confirmed bool) {
+	single, jumped := c.single(), step.Abs() > wallStep
+	if c.confirmed {
+		return jumped, single
+	}
+	behind, ahead := c.start.suspects(wall, now)
+	if !single {
+		return jumped || behind, false
+	}
+	// A single server takes any step of an unconfirmed clock, because that step is most likely the correction.
+	mayHear := c.hasOthers() && now-c.start.boot < clockSyncWait
+	return behind, !behind && !ahead && !mayHear
+}
+
+// Record writes the confirmed time to the data directory, until ctx ends.
+func (c *Clock) Record(ctx context.Context, dir string, log *zap.Logger) {
+	if behind, ahead := c.start.suspects(c.wall().UnixMilli(), c.boot()); behind || ahead {
+		log.Warn("the machine has just booted, and its clock is far from the last recorded time: delays and TTLs "+
+			"do not end until another host confirms the clock, or NTP has had its time", event.Is("clock"),
+			zap.Time("recorded", time.UnixMilli(c.start.recorded)), zap.Duration("at_most", clockSyncWait-c.boot()))
+	}
+	for recorded := c.start.recorded; ctx.Err() == nil; task.Pause(ctx, time.Second) {
+		now, every := c.ConfirmedMs(), clockRecordEvery.Milliseconds()
+		if now == 0 || recorded-recordSlack.Milliseconds() < now && now < recorded+every {
+			continue
+		}
+		// A failed write is repeated at the next turn. Until then, the older record only makes a start more careful.
+		if err := datadir.WriteClock(dir, uint64(now)); err != nil {
+			log.Debug("the confirmed time is not recorded", zap.Error(err))
+		}
+		recorded = now
+	}
+}

@@ -1,0 +1,299 @@
+package clock
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	// wallInterval is how often the wall clock is read again.
+	wallInterval = 10 * time.Second
+	// wallAgreement is how near the wall clock must be to the median of the reachable hosts to be taken up.
+	wallAgreement = 500 * time.Millisecond
+	// wallStep is the greatest step that a host takes up when no other host can be asked.
+	wallStep = time.Hour
+	// skewedReads is how often it is read while it is refused or disputed.
+	skewedReads = time.Second
+)
+
+// Clock is a host's time: boot time for what is measured, and wall time that moves with boot time and is compared
+// with the other hosts' before a step of it is taken up.
+type Clock struct {
+	wall func() time.Time
+	boot func() time.Duration
+
+	ahead func() time.Duration // Config.Ahead
+
+	mu         sync.Mutex
+	accepted   int64         // unix ms that was last taken up
+	at         time.Duration // boot time of that
+	nextRead   time.Duration // boot time of the next reading
+	skewed     bool
+	tolerated  time.Duration // the offset that an operator has accepted
+	agreement  agreement
+	confirmed  bool // accepted is a time that a majority or an operator has confirmed
+	overridden bool // an operator has accepted it, and no majority has agreed since
+	// In a dispute, the right time may lie from earliest to latest after accepted.
+	earliest, latest time.Duration
+
+	waitUntil time.Time // of AwaitCompared
+
+	peers          func() []time.Duration
+	confirmedPeers func() []time.Duration // the same for the hosts' confirmed times
+	single         func() bool            // one host holds the whole catalog
+	hasOthers      func() bool            // the catalog or the configuration lists another host
+	start          clockStart
+
+	// onSkew, if set, hears whenever the wall clock is refused, or taken up again. It is called under mu.
+	onSkew func(refused bool)
+	// onDispute is the same for the beginning and the end of a dispute.
+	onDispute func(disputed bool)
+}
+
+// Options are the sources of a Clock. All but Ahead are required.
+type Options struct {
+	Log *zap.Logger
+	// Wall and Boot read the machine's wall clock, and the time since its boot.
+	Wall func() time.Time
+	Boot func() time.Duration
+	// Ahead returns how far a test has advanced time.
+	Ahead func() time.Duration
+	// Offsets returns how far the wall clock of each other reachable host is ahead of this host's. ConfirmedOffsets is
+	// the same for the times that a majority has confirmed to those hosts.
+	Offsets, ConfirmedOffsets func() []time.Duration
+	// Single reports whether one host holds the whole catalog, and HasOthers whether any other host is known.
+	Single, HasOthers func() bool
+	// RecordedMs is the last confirmed time that an earlier process wrote to disk, in Unix ms, or 0.
+	RecordedMs int64
+}
+
+// New returns a clock that trusts the machine's wall clock until another host can be asked.
+func New(o Options) *Clock {
+	c := newClock(o.Wall, o.Boot, o.Offsets)
+	c.ahead, c.confirmedPeers, c.single, c.hasOthers = o.Ahead, o.ConfirmedOffsets, o.Single, o.HasOthers
+	c.onSkew = func(refused bool) { logSkew(o.Log, refused) }
+	c.onDispute = func(disputed bool) { logDispute(o.Log, disputed) }
+	c.start.recorded = o.RecordedMs
+	return c
+}
+
+// newClock takes up the wall clock as it is until the first other host can be asked. peers returns how far ahead of this host's wall
+// clock those of the reachable hosts are, this host not included.
+func newClock(wall func() time.Time, boot func() time.Duration, peers func() []time.Duration) *Clock {
+	c := &Clock{wall: wall, boot: boot, peers: peers}
+	c.accepted, c.at = wall().UnixMilli(), boot()
+	c.nextRead, c.start.boot = c.at, c.at
+	c.hasOthers = func() bool { return !c.single() }
+	c.confirmedPeers, c.single = func() []time.Duration { return nil }, func() bool { return true }
+	return c
+}
+
+// Boot returns the time since boot, for leases, deadlines and waits.
+func (c *Clock) Boot() time.Duration { return c.boot() }
+
+// LeaseClock returns the clock of leases: boot time, which Config.Ahead moves on as a suspend of the machine would.
+func (c *Clock) LeaseClock() func() time.Duration {
+	if c.ahead == nil {
+		return c.boot
+	}
+	return func() time.Duration { return c.boot() + c.ahead() }
+}
+
+// Wall returns the accepted wall time, which in a dispute is the earliest that may be right. It fails with CLOCK_SKEW
+// while this host's clock differs from the fleet's.
+func (c *Clock) Wall() (queue.Stamp, error) {
+	t, err := c.now()
+	return t.earliest, err
+}
+
+// Compared is Wall for acts that cannot be undone. It also fails until the clock was compared with another host's.
+func (c *Clock) Compared() (queue.Stamp, error) {
+	t, err := c.now()
+	if t.uncompared {
+		if !c.hasOthers() {
+			return 0, code.New(code.ClockSkew, "the machine has just booted, and its clock is far from the last "+
+				"recorded time: repeat the call %v after the boot, or see RB-17 of the runbook", clockSyncWait)
+		}
+		return 0, code.New(code.ClockSkew, "this host has not compared its clock with another host's yet: "+
+			"repeat the call, or ask another host")
+	}
+	return t.earliest, err
+}
+
+// hostTime is the range in which the right time lies. An uncompared clock has only its own word for that.
+type hostTime struct {
+	earliest, latest queue.Stamp
+	uncompared       bool
+	suspect          bool        // the clock is uncompared, and far ahead of recorded on a machine that has just booted
+	recorded         queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
+}
+
+func (c *Clock) now() (hostTime, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.boot()
+	if now >= c.nextRead {
+		c.readLocked(now)
+	}
+	if c.skewed {
+		return hostTime{}, code.New(code.ClockSkew, "%s", code.ClockSkew.Info().Text)
+	}
+	earliest, doubt := c.stampLocked(now), queue.Stamp((c.latest - c.earliest).Milliseconds())
+	t := hostTime{earliest: earliest, latest: earliest + doubt}
+	if t.uncompared = c.agreement == clockUncompared; t.uncompared {
+		_, t.suspect = c.start.suspects(c.accepted, now)
+		t.recorded = queue.Stamp(c.start.recorded)
+	}
+	return t, nil
+}
+
+// ConfirmedMs implements peer.Config.ConfirmedMs.
+func (c *Clock) ConfirmedMs() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.confirmed {
+		return 0
+	}
+	return c.accepted + (c.boot() - c.at).Milliseconds()
+}
+
+func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
+	if c.ahead != nil {
+		now += c.ahead()
+	}
+	return queue.Stamp(c.accepted + (now - c.at + c.earliest).Milliseconds())
+}
+
+// readLocked reads the wall clock, and decides which time the host goes by (host/DESIGN.md#clocks).
+func (c *Clock) readLocked(now time.Duration) {
+	wall, others := c.wall().UnixMilli(), c.peers()
+	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed
+	c.agreement, c.earliest, c.latest = clockAgreed, 0, 0
+	confirms := false
+	switch low, high := medians(append(slices.Clone(others), 0)); {
+	case len(others) == 0:
+		c.skewed, confirms = c.judgeAloneLocked(wall, now, step)
+		if !confirms && !c.confirmed {
+			c.agreement = clockUncompared
+		}
+	case hasMajority(others):
+		c.skewed, c.tolerated, c.overridden, confirms = false, 0, false, true
+	case agrees(low, 0) || agrees(high, 0): // as many say so as not: the one whose clock has stepped is wrong
+		c.skewed, c.agreement = step.Abs() > wallAgreement, clockDisputed
+	default:
+		c.skewed = c.tolerated == 0 || !agrees(nearer(low, high), c.tolerated)
+		c.confirmed, c.overridden, confirms = false, !c.skewed, true
+	}
+	if !c.skewed && (confirms || !c.confirmed) {
+		c.accepted, c.at, c.confirmed, step = wall, now, confirms, 0
+	}
+	disputed := c.agreement == clockDisputed
+	if disputed && !c.skewed && !c.overridden {
+		confirmed := c.confirmedPeers()
+		if c.confirmed {
+			confirmed = append(confirmed, -step)
+		}
+		earliest, latest := possibleTimes(others, confirmed)
+		c.earliest, c.latest = earliest+step, latest+step
+	}
+	c.nextRead = now + c.pauseLocked()
+	if c.onSkew != nil && c.skewed != wasSkewed {
+		c.onSkew(c.skewed)
+	}
+	if c.onDispute != nil && disputed != wasDisputed {
+		c.onDispute(disputed)
+	}
+}
+
+// pauseLocked is the time until the next reading.
+func (c *Clock) pauseLocked() time.Duration {
+	switch {
+	case c.agreement == clockUncompared:
+		return 0
+	case c.skewed || c.agreement == clockDisputed:
+		return skewedReads
+	}
+	return wallInterval
+}
+
+// logSkew tells that the wall clock is refused, or taken up again.
+func logSkew(log *zap.Logger, refused bool) {
+	if refused {
+		log.Warn("this host's clock differs from the fleet's: the host ignores its clock, and refuses calls",
+			event.Is("clock"), zap.Bool("refused", true))
+		return
+	}
+	log.Info("this host's clock agrees with the fleet's again", event.Is("clock"), zap.Bool("refused", false))
+}
+
+// stepLocked is by how much the wall clock has moved more than boot time since it was last taken up.
+func (c *Clock) stepLocked(wall int64, now time.Duration) time.Duration {
+	return time.Duration(wall-c.accepted)*time.Millisecond - (now - c.at)
+}
+
+func agrees(offset, with time.Duration) bool { return (offset - with).Abs() <= wallAgreement }
+
+// Reading is a host's clock as it is, and as the host goes by it.
+type Reading struct {
+	Wall    queue.Stamp   // of the machine
+	GoesBy  queue.Stamp   // what this host stamps with; while Refused, what it would have stamped with
+	Offset  time.Duration // how far the median of the reachable hosts, this one included, is ahead of Wall
+	Asked   int           // other hosts that are reachable
+	Refused bool          // the wall clock is not taken up: calls are refused with CLOCK_SKEW
+	// Disputed says that the reachable hosts' clocks differ, and that no majority decides.
+	Disputed bool
+}
+
+// Reading reads the wall clock again and says what has become of it.
+func (c *Clock) Reading() Reading {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, others := c.boot(), c.peers()
+	c.readLocked(now)
+	return Reading{
+		Wall: queue.Stamp(c.wall().UnixMilli()), GoesBy: c.stampLocked(now), Offset: nearer(medians(append(others, 0))), Asked: len(others), Refused: c.skewed,
+		Disputed: c.agreement == clockDisputed,
+	}
+}
+
+// Accept takes up the wall clock as it is, whatever the other hosts say; an operator asked for it. It stays so while the difference to the
+// others does, and this process runs.
+func (c *Clock) Accept() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.accepted, c.at, c.skewed = c.wall().UnixMilli(), c.boot(), false
+	c.tolerated, c.earliest, c.latest = 0, 0, 0
+	c.agreement, c.confirmed, c.overridden = clockAgreed, true, true
+	if offset := nearer(medians(append(c.peers(), 0))); !agrees(offset, 0) {
+		c.tolerated = offset
+	}
+	c.nextRead = c.at + wallInterval
+}
+
+// Skewed says whether this host's clock differs from the fleet's.
+func (c *Clock) Skewed() bool {
+	_, err := c.Wall()
+	return err != nil
+}
+
+// medians returns the middle one twice, or of an even number the two in the middle. It sorts offsets.
+func medians(offsets []time.Duration) (low, high time.Duration) {
+	slices.Sort(offsets)
+	n := len(offsets)
+	return offsets[(n-1)/2], offsets[n/2]
+}
+
+// nearer returns the offset that is nearer to this host's clock.
+func nearer(low, high time.Duration) time.Duration {
+	if low.Abs() < high.Abs() {
+		return low
+	}
+	return high
+}

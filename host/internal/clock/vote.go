@@ -1,0 +1,76 @@
+package clock
+
+import (
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/queue"
+)
+
+// agreement is the outcome of a comparison of a host's wall clock with the other hosts'.
+type agreement uint8
+
+const (
+	clockUncompared agreement = iota // no other host has answered, and no majority has confirmed this clock
+	clockAgreed
+	clockDisputed // the clocks differ, and no majority decides
+)
+
+// The first comparison comes with the first report after a start. Calls wait compareWait for it, once in
+// compareWaitEvery, so a host that is alone does not delay every call.
+const (
+	compareWait      = 3 * time.Second
+	compareWaitEvery = time.Minute
+	comparePoll      = 10 * time.Millisecond
+)
+
+// AwaitCompared is Compared for a user's call, which may come a moment after the host's start.
+func (c *Clock) AwaitCompared() (queue.Stamp, error) {
+	for {
+		if t, _ := c.now(); !t.uncompared || !c.hasOthers() || !c.mayWait(time.Now()) {
+			return c.Compared()
+		}
+		time.Sleep(comparePoll)
+	}
+}
+
+func (c *Clock) mayWait(now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.After(c.waitUntil.Add(compareWaitEvery)) {
+		c.waitUntil = now.Add(compareWait)
+	}
+	return now.Before(c.waitUntil)
+}
+
+// hasMajority says whether most of the reachable hosts, this one included, agree with this host's wall clock.
+func hasMajority(others []time.Duration) bool {
+	votes := 1
+	for _, offset := range others {
+		if agrees(offset, 0) {
+			votes++
+		}
+	}
+	return 2*votes > len(others)+1
+}
+
+// possibleTimes returns the earliest and the latest time that may be right in a dispute. All values are offsets from
+// this host's wall clock. Times that a majority has confirmed earlier overrule wall clocks.
+func possibleTimes(others, confirmed []time.Duration) (earliest, latest time.Duration) {
+	if len(confirmed) == 0 {
+		return min(0, slices.Min(others)), max(0, slices.Max(others))
+	}
+	return slices.Min(confirmed), slices.Max(confirmed)
+}
+
+func logDispute(log *zap.Logger, disputed bool) {
+	if disputed {
+		log.Warn("the hosts' clocks differ, and no majority decides: see RB-17 of the runbook",
+			event.Is("clock"), zap.Bool("disputed", true))
+		return
+	}
+	log.Info("the hosts' clocks are no longer disputed", event.Is("clock"), zap.Bool("disputed", false))
+}

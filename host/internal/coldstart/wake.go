@@ -1,0 +1,333 @@
+package coldstart
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"golang.org/x/time/rate"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/cold"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/internal/tracker"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// The bounds of a host on the wakes that calls ask for. A call beyond them is refused with BACKPRESSURE.
+const (
+	// WakesPerSecond is the most wakes that begin in a second.
+	WakesPerSecond = 500
+	// MaxWaitingWakes is the most wakes that wait or are under way, and MaxTenantWakes the most of one tenant.
+	MaxWaitingWakes = 1024
+	MaxTenantWakes  = 256
+)
+
+const (
+	// wakesAtOnce bounds the wakes of calls that are under way. A wake lasts until its shard has a leader, so a slow
+	// host slows the wakes of the others.
+	wakesAtOnce = 32
+	// electWithin is how long a wake waits for a leader.
+	electWithin = 1500 * time.Millisecond
+	// electPoll is the first pause between two looks for a leader, and the pause grows with the wait.
+	electPoll = 500 * time.Microsecond
+	// heldMessages bounds the messages that wait for a replica's start. Raft sends the others again.
+	heldMessages = 64
+	// engineReleaseTime is after how long the engine has surely let go of a stopped replica.
+	engineReleaseTime = time.Second
+)
+
+// cause is why a replica is started.
+type cause int
+
+const (
+	byCall    cause = iota // a caller waits
+	byMessage              // another replica has begun
+	byHost                 // the catalog, a due time or the backlog
+)
+
+// startTimeout bounds the start of one replica, which may have to ask the catalog.
+const startTimeout = 10 * time.Second
+
+// startWithin is how long calls wait for one replica's start. A start that takes longer has met a sick disk.
+const startWithin = 3 * time.Second
+
+// Waker starts this host's replicas, one start of a shard at a time. It begins the election of a cold shard, and holds
+// Raft's messages for a replica that starts.
+type Waker struct {
+	*env.Env
+	cfg       Config
+	engine    *engine.Engine
+	summaries *Summaries
+	roster    *fleetview.Roster
+	tracker   *tracker.Tracker
+
+	// Set by wire.
+	StartReplica func(ctx context.Context, p catalog.Placement, r catalog.Replica) error
+	Revisit      func(shard uint64)
+	deliver      raftio.MessageHandler // set with the transport
+
+	slots     chan struct{}
+	limiter   wakeLimiter // of slots
+	rateLimit *rate.Limiter
+	wakes     sync.Map // shard → *wake; changed under mu
+
+	mu       sync.Mutex
+	opened   bool
+	starting int
+	waiting  int            // the wakes of calls
+	tenants  map[string]int // the same by tenant
+
+	woken, refused atomic.Uint64
+}
+
+// wake is one start of a replica.
+type wake struct {
+	cause   cause
+	tenant  string
+	needed  task.Signal   // a message has come, so the wake must not wait in line
+	overdue chan struct{} // the start has taken startWithin
+	started chan struct{} // replica and err are valid
+	replica queue.ReplicaID
+	err     error
+	done    chan struct{} // the shard has a leader, or the wait for one is over
+
+	mu                  sync.Mutex
+	held                []raftpb.MessageBatch
+	passing, passingAll bool // which messages pass: all but proposals and reads; those too
+}
+
+// NewWaker returns a Waker that refuses every wake until Open.
+func NewWaker(e *env.Env, o Options) *Waker {
+	return &Waker{
+		Env: e, cfg: o.Config, engine: o.Engine, summaries: o.Summaries, roster: o.Roster, tracker: o.Tracker,
+		tenants: map[string]int{}, slots: make(chan struct{}, wakesAtOnce),
+		rateLimit: rate.NewLimiter(WakesPerSecond, wakesAtOnce),
+	}
+}
+
+// Counts returns how many cold replicas were woken since the host's start, and how many wakes were refused.
+func (w *Waker) Counts() (woken, refused uint64) { return w.woken.Load(), w.refused.Load() }
+
+// Waking reports whether a start of the shard's replica is under way.
+func (w *Waker) Waking(shard uint64) bool { return w.underWay(shard) != nil }
+
+// Begin starts the wake of a cold full replica for a call that cannot wait. It reports whether a wake is under way.
+func (w *Waker) Begin(shard uint64) (waking bool, err error) {
+	k, err := w.forCall(shard)
+	return k != nil, err
+}
+
+func (w *Waker) underWay(shard uint64) *wake {
+	v, _ := w.wakes.Load(shard)
+	k, _ := v.(*wake)
+	return k
+}
+
+// Touch says whether a replica runs and has finished its wake, and then keeps it from going cold for a moment.
+func (w *Waker) Touch(shard uint64) bool {
+	run, runs := w.engine.Replica(shard)
+	return runs && run.Touch(w.Tasks.Uptime()) && w.underWay(shard) == nil
+}
+
+// forCall begins the wake of a cold full replica. The wake is nil if the replica runs, or cannot be woken here.
+func (w *Waker) forCall(shard uint64) (*wake, error) {
+	if w.Touch(shard) || !w.summaries.On() {
+		return nil, nil
+	}
+	if k := w.underWay(shard); k != nil {
+		return k, nil
+	}
+	p, r, ok := w.summaries.Own(shard)
+	if note, known := w.summaries.Get(shard); !ok || r.Birth == catalog.BirthWitness || known && !note.Cold {
+		return nil, nil // The reconciler starts a replica that has stopped in trouble.
+	}
+	if !w.roster.MayElect(p) {
+		return nil, engine.NoLeader(shard, nil)
+	}
+	return w.begin(shard, byCall)
+}
+
+// Await implements Cold.Wake.
+func (w *Waker) Await(ctx context.Context, shard uint64) error {
+	k, err := w.forCall(shard)
+	if k == nil {
+		return err
+	}
+	if deadline, ok := ctx.Deadline(); ok { // The caller must still hear why it gets nothing.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	select {
+	case <-k.done:
+	case <-k.overdue: // The caller finds no replica here, and turns to another host.
+	case <-w.Tasks.Context().Done():
+		return task.ShuttingDown()
+	case <-ctx.Done():
+		select {
+		case <-k.started:
+		default:
+			return w.refuse("the partition is cold, and has not started in time")
+		}
+	}
+	return nil
+}
+
+// StartNow starts a replica for the reconciler, and does not wait for a leader. A wake that is under way may be for the
+// replica that this one replaces. The failure of that wake says nothing about this replica, so another wake follows.
+func (w *Waker) StartNow(ctx context.Context, shard uint64, replica queue.ReplicaID) error {
+	for first := true; ; first = false {
+		k, err := w.begin(shard, byHost)
+		if err != nil {
+			return err
+		}
+		k.needed.Notify()
+		if err := w.Tasks.Await(ctx, k.started); err != nil {
+			return err
+		}
+		if k.err == nil || k.replica == replica || !first {
+			return k.err
+		}
+		if err := w.Tasks.Await(ctx, k.done); err != nil {
+			return err
+		}
+	}
+}
+
+// begin returns the wake of a shard that is under way, or a new one.
+func (w *Waker) begin(shard uint64, why cause) (*wake, error) {
+	q, _ := w.roster.Catalog().QueueOfShard(shard)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if k := w.underWay(shard); k != nil {
+		return k, nil
+	}
+	switch running := w.engine.Count(); {
+	case !w.opened:
+		return nil, task.ShuttingDown()
+	case why == byCall && running+w.waiting >= w.cfg.MaxRunning,
+		why == byMessage && running+w.starting >= 2*w.cfg.MaxRunning:
+		return nil, w.refuse("the partition is cold, and this host runs as many replicas as cold.max_running allows")
+	case why == byCall && running+w.waiting >= LowMemoryRunning && w.cfg.LowMemory():
+		return nil, w.refuse("the partition is cold, and this host is near its memory limit")
+	case why == byCall && (w.waiting >= MaxWaitingWakes || w.tenants[q.Tenant] >= MaxTenantWakes):
+		return nil, w.refuse("the partition is cold, and too many others wait for their start")
+	case why == byCall:
+		w.waiting++
+		w.tenants[q.Tenant]++
+	}
+	k := &wake{
+		cause: why, tenant: q.Tenant, needed: task.NewSignal(),
+		overdue: make(chan struct{}), started: make(chan struct{}), done: make(chan struct{}),
+	}
+	w.starting++
+	w.wakes.Store(shard, k)
+	go w.run(shard, k)
+	return k, nil
+}
+
+func (w *Waker) refuse(why string) error {
+	w.refused.Add(1)
+	return &code.Error{
+		Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 500, Text: why + ": repeat after a pause",
+	}
+}
+
+// Open lets wakes begin, and has the host's close wait for them.
+func (w *Waker) Open() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.opened = true
+	w.Tasks.Go(func(ctx context.Context) {
+		<-ctx.Done()
+		w.mu.Lock()
+		w.opened = false
+		w.mu.Unlock()
+		for _, k := range w.wakes.Range {
+			<-k.(*wake).done
+		}
+	})
+}
+
+func (w *Waker) run(shard uint64, k *wake) {
+	defer w.end(shard, k)
+	ctx := w.Tasks.Context()
+	if k.cause == byCall {
+		select {
+		case w.slots <- struct{}{}:
+			_ = w.rateLimit.Wait(ctx)
+			end := w.limiter.begin(func() { <-w.slots })
+			defer func() { end(w.engine.Count()) }()
+		case <-k.needed:
+		case <-ctx.Done():
+		}
+	}
+	p, _ := w.roster.Placement(shard)
+	r, _ := p.OnHost(w.HostID)
+	cools := w.summaries.On() && shard != catalog.ShardID
+	var note cold.Note
+	if cools {
+		note, _ = w.summaries.Of(shard, r)
+	}
+	overdue := time.AfterFunc(startWithin, func() { close(k.overdue) })
+	k.replica, k.err = r.ID, w.startReplica(ctx, p, r, note)
+	overdue.Stop()
+	close(k.started)
+	run, runs := w.engine.Replica(shard)
+	switch {
+	case !runs && cools:
+		if w.summaries.Drop(shard) { // The reconciler tries again, and says why it fails.
+			w.Revisit(shard)
+		}
+	case runs && cools:
+		w.woken.Add(1)
+		w.elect(ctx, p, run, note, k)
+	}
+}
+
+func (w *Waker) startReplica(ctx context.Context, p catalog.Placement, r catalog.Replica, note cold.Note) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if ctx.Err() != nil {
+		return task.ShuttingDown()
+	}
+	if rested := w.summaries.Woke(p.Shard, w.Tasks.Uptime()); r.Birth == catalog.BirthWitness && note.LastIndex > 0 &&
+		rested > engineReleaseTime {
+		if err := w.engine.FoldWitness(p.Shard, r.ID); err != nil {
+			return err
+		}
+	}
+	for began := time.Now(); ; task.Pause(ctx, time.Millisecond) {
+		err := w.StartReplica(ctx, p, r)
+		if !note.Cold || !errors.Is(err, engine.ErrBusy) || ctx.Err() != nil || time.Since(began) > engineReleaseTime {
+			return err
+		}
+	}
+}
+
+func (w *Waker) end(shard uint64, k *wake) {
+	w.release(k, true)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wakes.Delete(shard)
+	if w.starting--; k.cause == byCall {
+		w.waiting--
+		if w.tenants[k.tenant]--; w.tenants[k.tenant] == 0 {
+			delete(w.tenants, k.tenant)
+		}
+	}
+	close(k.done)
+}
+
+// LowMemoryRunning is the number of running replicas up to which a host that is low on memory still wakes one for a
+// call. So few replicas are not the cause, and consumers must reach the backlog.
+const LowMemoryRunning = 128

@@ -1,0 +1,82 @@
+package election
+
+import (
+	"sync"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/internal/engine"
+)
+
+// A spare follower lacks the last entries, so it cannot win the election after its leader's end. If the spare campaigns
+// first, the replica that refuses its vote campaigns at once, and does not wait for its own turn or timeout.
+
+// voteRequests is the latest request for a vote or a pre-vote that a replica has got. Safe for concurrent use.
+type voteRequests struct {
+	mu      sync.Mutex
+	term    uint64
+	shorter uint64 // the candidate, if every candidate of the term has had a shorter log; else 0
+}
+
+// ballots holds the vote requests of each replica.
+var ballots = engine.NewSlot[voteRequests]()
+
+// received takes a request, and the replica's own last entry.
+func (b *voteRequests) received(m *raftpb.Message, index, term uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	shorter := m.LogTerm < term || m.LogTerm == term && m.LogIndex < index
+	switch {
+	case m.Term < b.term:
+	case !shorter:
+		b.term, b.shorter = m.Term, 0
+	case m.Term > b.term:
+		b.term, b.shorter = m.Term, m.From
+	}
+}
+
+// refused takes the replica's refusal, and reports whether the log was the reason. The engine does not answer a
+// request of a later term while it hears its leader, so both replicas have then lost that leader.
+func (b *voteRequests) refused(m *raftpb.Message) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// A vote has moved the replica to the candidate's term, and a pre-vote names the term to come.
+	current := m.Type == raftpb.RequestVoteResp && m.Term == b.term ||
+		m.Type == raftpb.RequestPreVoteResp && m.Term < b.term
+	if !current || b.shorter != m.To {
+		return false
+	}
+	b.shorter = 0
+	return true
+}
+
+// noteCandidate takes a message that the engine is about to get.
+func (o *Observer) noteCandidate(m *raftpb.Message) {
+	if m.Type != raftpb.RequestVote && m.Type != raftpb.RequestPreVote {
+		return
+	}
+	if run, err := o.engine.FullReplica(m.ShardID); err == nil && uint64(run.ID) == m.To {
+		index, term := run.LastEntry()
+		ballots.Of(run).received(m, index, term)
+	}
+}
+
+// Sent takes the messages that the engine sends.
+func (o *Observer) Sent(messages []raftpb.Message) {
+	for i := range messages {
+		m := &messages[i]
+		if !m.Reject || m.Type != raftpb.RequestVoteResp && m.Type != raftpb.RequestPreVoteResp {
+			continue
+		}
+		// Among five voters, two that miss the leader are no quorum, and must not depose it.
+		needed := o.tracker.FollowersNeeded(m.ShardID)
+		if needed == 0 || needed > 1 && m.Type == raftpb.RequestPreVoteResp {
+			continue
+		}
+		if run, err := o.engine.FullReplica(m.ShardID); err == nil && ballots.Of(run).refused(m) {
+			o.engine.Inject(raftpb.Message{
+				Type: raftpb.TimeoutNow, ShardID: m.ShardID, To: m.From, From: m.To, Term: m.Term,
+			})
+		}
+	}
+}

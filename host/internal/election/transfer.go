@@ -1,0 +1,187 @@
+package election
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/health"
+	"github.com/tierq/tierq/host/internal/moves"
+	"github.com/tierq/tierq/host/internal/quarantine"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// LeaderTransfer passes the lead of shards to other replicas.
+type LeaderTransfer struct {
+	*env.Env
+	engine     *engine.Engine
+	peers      *peer.Peers
+	roster     *fleetview.Roster
+	standings  *quarantine.Table
+	onHandOver func(ctx context.Context, shard uint64) (done func())
+}
+
+// NewLeaderTransfer returns a LeaderTransfer, which has no state of its own.
+func NewLeaderTransfer(e *env.Env, o Options) *LeaderTransfer {
+	return &LeaderTransfer{
+		Env: e, engine: o.Engine, peers: o.Peers, roster: o.Roster, standings: o.Standings, onHandOver: o.OnHandOver,
+	}
+}
+
+const (
+	// drainsAtOnce bounds the shards that get another leader at the same time.
+	drainsAtOnce = 64
+	// TransferAttempts is how often Drain asks for a transfer. The engine drops a transfer after an election timeout.
+	TransferAttempts = 3
+	// applyTimeout bounds how long Drain waits for what was proposed to a shard.
+	applyTimeout = 500 * time.Millisecond
+)
+
+// Transfer implements RaftHost.TransferLeader.
+func (o *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.ReplicaID) error {
+	p, _ := o.roster.Placement(shard)
+	if r, ok := p.Replica(to); ok && r.Birth == catalog.BirthWitness {
+		return code.New(code.InvalidArgument, "replica %d of shard %d is a witness: leadership goes only to a full "+
+			"replica", to, shard)
+	}
+	if o.standings.Withholds(shard, to) {
+		return code.New(code.InvalidArgument, "replica %d of shard %d is quarantined, disputed or unproven, "+
+			"and must not lead", to, shard)
+	}
+	for {
+		changed := o.engine.LeaderChanged()
+		if leader, _ := o.engine.OwnLeader(shard); leader == to {
+			return nil
+		}
+		if err := o.engine.RequestTransfer(shard, to); err != nil {
+			return err
+		}
+		if err := o.Tasks.Await(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
+// Drain implements RaftHost.Drain.
+func (o *LeaderTransfer) Drain(ctx context.Context) (led int) {
+	var failed atomic.Int64
+	var tasks sync.WaitGroup
+	slots := make(chan struct{}, drainsAtOnce)
+	for run := range o.engine.Replicas() {
+		leader, _ := o.engine.OwnLeader(run.Shard)
+		if leader != run.ID || run.Witness {
+			continue
+		}
+		slots <- struct{}{}
+		tasks.Go(func() {
+			defer func() { <-slots }()
+			if to := o.Successor(run); to == 0 || o.PauseAndTransfer(ctx, run, to, TransferAttempts) != nil {
+				failed.Add(1)
+			}
+		})
+	}
+	tasks.Wait()
+	return int(failed.Load())
+}
+
+// HandOver implements RaftHost.HandOver.
+func (o *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
+	run, err := o.engine.FullReplica(shard)
+	if err != nil {
+		return err
+	}
+	if leader, _ := o.engine.OwnLeader(shard); leader != run.ID {
+		return code.New(code.StaleLeader, "this host does not lead shard %d", shard)
+	}
+	return o.PauseAndTransfer(ctx, run, to, 1)
+}
+
+// PauseAndTransfer transfers a shard's lead while no proposal is on its way. The engine's transfer is one message, which a
+// replica ignores while it has committed entries to apply: under load, nearly always. The old leader would then refuse
+// every proposal for an election timeout, and lead on.
+func (o *LeaderTransfer) PauseAndTransfer(ctx context.Context, run *engine.Replica, to queue.ReplicaID, attempts int) error {
+	if o.onHandOver != nil {
+		defer o.onHandOver(ctx, run.Shard)()
+	}
+	defer o.engine.BlockProposals(run.Shard)()
+	o.engine.OnUse(run)
+	o.awaitApplied(ctx, run)
+	var err error
+	for range attempts {
+		attempt, cancel := context.WithTimeout(ctx, time.Duration(o.ElectionTicks+4)*o.RTT)
+		err = o.Transfer(attempt, run.Shard, to)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to learn
+// the commit index and apply the entries.
+func (o *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	for run.Shard != catalog.ShardID && ctx.Err() == nil && !run.AppliedAll() {
+		task.Pause(ctx, 5*time.Millisecond)
+	}
+	task.Pause(ctx, 2*time.Duration(o.HeartbeatTicks)*o.RTT)
+}
+
+// Successor returns the other full replica with the longest log that could lead now; 0 if there is none.
+func (o *LeaderTransfer) Successor(run *engine.Replica) (to queue.ReplicaID) {
+	p, _ := o.roster.Placement(run.Shard)
+	var most uint64
+	for _, r := range p.Replicas {
+		if r.ID == run.ID || r.Birth == catalog.BirthWitness || r.State != catalog.ReplicaStarted || !r.Votes() {
+			continue
+		}
+		if !o.standings.Stays(run.Shard, r.ID) || o.standings.Withholds(run.Shard, r.ID) {
+			continue
+		}
+		report, ok := o.peers.Reported(r.HostID, run.Shard)
+		if ok && o.roster.Reachable(r.HostID) && o.peers.Answers(r.HostID) && (to == 0 || report.LastIndex > most) {
+			to, most = r.ID, report.LastIndex
+		}
+	}
+	return to
+}
+
+// TakeFromUnreachable takes the lead from hosts whose peer port this host cannot reach. Such a leader gets no forwarded
+// call and no report of a copy. It cannot hand over by itself, because it does not hear who could lead.
+func (o *LeaderTransfer) TakeFromUnreachable() {
+	if v := o.roster.Verdict(); len(v.Cut) == 0 || v.Of(o.HostID).State == health.CutOff {
+		return
+	}
+	for run := range o.engine.Replicas() {
+		leader, _ := o.engine.OwnLeader(run.Shard)
+		leaderHost, _ := o.roster.HostOf(run.Shard, leader)
+		// If neither host hears the other one and neither is to blame, they would take the lead from each other.
+		c := o.roster.Condition(leaderHost)
+		if o.roster.PeerCut(leaderHost) && (c.Heard || c.State == health.CutOff) && o.canTakeLead(run, leaderHost) {
+			if err := o.engine.RequestTransfer(run.Shard, run.ID); err != nil {
+				o.Log.Debug("the leadership transfer is not requested", zap.Uint64("shard", run.Shard), zap.Error(err))
+			}
+		}
+	}
+}
+
+// canTakeLead says whether this host's replica could lead at once. The leader takes no proposal during the attempt.
+func (o *LeaderTransfer) canTakeLead(run *engine.Replica, leaderHost uint64) bool {
+	p, _ := o.roster.Placement(run.Shard)
+	r, _ := p.Replica(run.ID)
+	report, _ := o.peers.Reported(leaderHost, run.Shard) // There is none if either replica has started since the cut.
+	return r.Birth != catalog.BirthWitness && r.Votes() && o.standings.Stays(run.Shard, run.ID) &&
+		!o.standings.Withholds(run.Shard, run.ID) && o.engine.Durable(run.Shard)+moves.MaxLag >= report.LastIndex
+}

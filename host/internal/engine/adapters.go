@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue"
+)
+
+// What the engine is to the packages under internal, which know no dragonboat.
+
+// HostOf implements roster.Local.
+func (e *Engine) HostOf(shard uint64, id queue.ReplicaID) (uint64, bool) {
+	return e.registry.HostOf(shard, uint64(id))
+}
+
+// Applied implements standing.Local.
+func (e *Engine) Applied(shard uint64) (index uint64, runs bool) {
+	run, err := e.FullReplica(shard)
+	if err != nil {
+		return 0, false
+	}
+	return run.applied.Load(), true
+}
+
+// Withheld implements standing.Local.
+func (e *Engine) Withheld(shard uint64) (withheld, runs bool) {
+	v, runs := e.replicas.Load(shard)
+	return runs && v.(*Replica).Withheld(), runs
+}
+
+// FirstIndex implements standing.Local.
+func (e *Engine) FirstIndex(shard uint64) (uint64, error) {
+	own, _ := e.SelfReplica(shard)
+	return e.FirstIndexOf(shard, uint64(own))
+}
+
+func (e *Engine) FirstIndexOf(shard, replica uint64) (first uint64, err error) {
+	err = e.readLog(shard, replica, func(log dragonboat.ReadonlyLogReader) error {
+		first, _ = log.GetRange()
+		return nil
+	})
+	return first, err
+}
+
+// Term implements flow.Log.
+func (e *Engine) Term(shard, replica, index uint64) (term uint64, err error) {
+	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
+		term, err = r.Term(index)
+		return err
+	})
+	return term, err
+}
+
+// Entries implements flow.Log.
+func (e *Engine) Entries(shard, replica, first, last, maxBytes uint64) (entries []raftpb.Entry, err error) {
+	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
+		if _, saved := r.GetRange(); saved >= first { // a lone voter commits an entry before it is saved
+			entries, err = r.Entries(first, min(last, saved)+1, maxBytes)
+			return err
+		}
+		return dragonboat.ErrInvalidRange
+	})
+	return entries, err
+}
+
+func (e *Engine) readLog(shard, replica uint64, f func(dragonboat.ReadonlyLogReader) error) error {
+	if !e.gate.enter() {
+		return task.ShuttingDown()
+	}
+	defer e.gate.leave()
+	r, err := e.nodeHost.GetLogReader(shard)
+	if err != nil {
+		return err
+	}
+	if id, _ := e.SelfReplica(shard); uint64(id) != replica {
+		return NotReplica(shard)
+	}
+	return f(r)
+}
+
+// catalogReplica implements roster.Replica.
+type catalogReplica struct{ engine *Engine }
+
+// CatalogReplica returns this host's replica of the catalog, as the catalog's client uses it.
+func (e *Engine) CatalogReplica() fleetview.Replica { return catalogReplica{e} }
+
+func (c catalogReplica) FullID() (queue.ReplicaID, bool) {
+	v, _ := c.engine.replicas.Load(catalog.ShardID)
+	if run, ok := v.(*Replica); ok && !run.Witness {
+		return run.ID, true
+	}
+	return 0, false
+}
+
+func (c catalogReplica) View() *catalog.View { return c.engine.Catalog.View() }
+
+func (c catalogReplica) Propose(ctx context.Context, command []byte) ([]byte, error) {
+	timeout, err := c.engine.timeout(ctx, catalog.ShardID)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.engine.ProposeAsync(catalog.ShardID, command, timeout)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := p.wait(ctx)
+	return raw.Data, err
+}
+
+func (c catalogReplica) ReadIndex(ctx context.Context) error {
+	return c.engine.ReadIndex(ctx, catalog.ShardID)
+}

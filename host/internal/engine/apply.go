@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/queue"
+)
+
+// OnOpened records a full replica's state, which the engine has just opened. No entry is applied before this call.
+func (e *Engine) OnOpened(run *Replica, m *queue.QueueStateMachine) {
+	meta := m.Meta()
+	e.ObserveClock(run, meta.Clock)
+	run.applied.Store(uint64(meta.Applied))
+	run.opened.Store(uint64(meta.Applied))
+	run.state.open(m)
+}
+
+// OnApplied records the index that a full replica's state has reached, by an apply or by the install of a snapshot. It
+// frees the memory that AdmitEntries has reserved up to that index.
+func (e *Engine) OnApplied(run *Replica, index queue.Index) {
+	run.applied.Store(uint64(index))
+	e.backlogs.Applied(&run.backlog, uint64(index))
+	run.idle.applied.Store(int64(e.Tasks.Uptime()))
+}
+
+// ObserveClock records the replicated clock that a replica has applied, from which Time continues.
+func (e *Engine) ObserveClock(run *Replica, applied queue.Stamp) {
+	run.clock.Observe(applied, e.Clock.Boot())
+}
+
+// AdmitEntries reserves memory for the entries of a Replicate message until the follower has applied them. It returns
+// false if the follower must apply more first. All followers of the host share one budget.
+func (e *Engine) AdmitEntries(run *Replica, m *raftpb.Message) bool {
+	committed := func() uint64 {
+		marks, _ := e.LogMarks(run.Shard) // 0 with a stock log: the leader then goes by the engine's reports
+		return marks.Commit
+	}
+	return e.backlogs.Admit(&run.backlog, m, run.applied.Load, committed)
+}
+
+// BeginTerm tells the memory budget of a replica's new term, whose leader may replace the uncommitted entries.
+func (e *Engine) BeginTerm(run *Replica, term uint64) { e.backlogs.BeginTerm(&run.backlog, term) }
+
+// ReplicationBytes returns the memory that AdmitEntries has reserved for all followers.
+func (e *Engine) ReplicationBytes() int { return e.backlogs.Used() }

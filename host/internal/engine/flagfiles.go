@@ -1,0 +1,55 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/internal/datadir"
+)
+
+// engineIDFile is the flag file in which the engine records its NodeHostID.
+const engineIDFile = "NODEHOST.ID"
+
+var errFlagChecksum = errors.New("does not match its checksum")
+
+// readFlagFile returns a flag file of the engine, with the checksum at its beginning.
+func readFlagFile(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if len(data) < statusHashBytes || !bytes.Equal(data[:statusHashBytes], statusHash(data[statusHashBytes:])) {
+		return nil, fmt.Errorf("%s %w: restore the file, or remove it if the machine's hostname and the host's "+
+			"configuration are the same as at the last start", path, errFlagChecksum)
+	}
+	return data, nil
+}
+
+// CheckFlagFiles completes a first start that a crash has interrupted. The engine writes its two flag files in place,
+// and only if they are missing. A host with an empty journal has no data that the files could protect, so it removes
+// a damaged file. Any other host refuses to start.
+func (e *Engine) CheckFlagFiles(unused bool) error {
+	for _, name := range []string{statusFile, engineIDFile} {
+		path := filepath.Join(e.DataDir, datadir.RaftDir, name)
+		data, err := readFlagFile(path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue
+		case unused && errors.Is(err, errFlagChecksum):
+			e.Log.Warn("a file of an interrupted first start is created again", zap.String("path", path))
+			err = os.Remove(path)
+		case unused && err == nil: // The last process may have been killed before its sync.
+			err = datadir.ReplaceFile(path, data)
+		}
+		if err != nil {
+			return fmt.Errorf("check the files of the Raft engine: %w", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/lni/vfs"
+
+	"github.com/tierq/tierq/host/internal/datadir"
+)
+
+const (
+	// witnessSnapshotName begins the name of the temporary file in which the engine builds a snapshot for a witness.
+	witnessSnapshotName = "dragonboat-witness-snapshot"
+	// memoryDir begins the paths that an engineFS keeps in memory. No real path has a NUL.
+	memoryDir = "\x00memory"
+)
+
+// engineFS is the Raft engine's file system: the real one, but with the snapshots for witnesses in memory. The engine
+// would write each of them to the system's temporary directory, and never remove it. A container with a read-only root
+// has no such directory, so a witness behind a cut of the log would never catch up.
+type engineFS struct {
+	vfs.FS
+	memory vfs.FS
+	root   string   // the engine's directory, as an absolute path
+	synced sync.Map // the directories above the replicas' that this process has synced; there are a few hundred
+}
+
+func newEngineFS(root string) *engineFS {
+	memory := vfs.NewMem()
+	_ = memory.MkdirAll(memoryDir, 0o700) // cannot fail in an empty file system
+	return &engineFS{FS: vfs.Default, memory: memory, root: root}
+}
+
+func (fs *engineFS) holder(path string) vfs.FS {
+	if strings.HasPrefix(path, memoryDir) {
+		return fs.memory
+	}
+	return fs.FS
+}
+
+// PathJoin moves the path of a witness's snapshot into memory.
+func (fs *engineFS) PathJoin(elem ...string) string {
+	if len(elem) == 2 && strings.HasPrefix(elem[1], witnessSnapshotName) {
+		return fs.memory.PathJoin(memoryDir, elem[1])
+	}
+	return fs.FS.PathJoin(elem...)
+}
+
+// MkdirAll leaves out the temporary directory, which the engine makes only for the snapshots of witnesses.
+func (fs *engineFS) MkdirAll(dir string, perm os.FileMode) error {
+	if dir == os.TempDir() {
+		return nil
+	}
+	return fs.FS.MkdirAll(dir, perm)
+}
+
+// Rename gives a snapshot its final name, and first makes the path to the replica's directory durable. The engine
+// syncs a directory's name only right after creating it. If that process was killed in between, a power loss would take
+// the snapshot away while the log still names it.
+func (fs *engineFS) Rename(from, to string) error {
+	if filepath.Ext(to) != "" { // The engine also replaces a file within a snapshot.
+		return fs.FS.Rename(from, to)
+	}
+	for dir := filepath.Dir(filepath.Dir(to)); strings.HasPrefix(dir, fs.root); dir = filepath.Dir(dir) {
+		if _, done := fs.synced.Load(dir); done {
+			continue
+		}
+		if err := datadir.SyncDirectory(dir); err != nil {
+			return err
+		}
+		fs.synced.Store(dir, true)
+	}
+	return fs.FS.Rename(from, to)
+}
+
+// Create implements vfs.FS.
+func (fs *engineFS) Create(name string) (vfs.File, error) { return fs.holder(name).Create(name) }
+
+// OpenDir implements vfs.FS.
+func (fs *engineFS) OpenDir(name string) (vfs.File, error) { return fs.holder(name).OpenDir(name) }
+
+// Open gives a file in memory for one reading: Close removes the file.
+func (fs *engineFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	holder := fs.holder(name)
+	f, err := holder.Open(name, opts...)
+	if err != nil || holder != fs.memory {
+		return f, err
+	}
+	return readOnce{f, func() error { return holder.Remove(name) }}, nil
+}
+
+type readOnce struct {
+	vfs.File
+	remove func() error
+}
+
+func (f readOnce) Close() error { return errors.Join(f.File.Close(), f.remove()) }

@@ -1,0 +1,53 @@
+package engine
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/tierq/tierq/host/peer"
+)
+
+// idleness says when a running replica was last needed, as times since the host's start.
+type idleness struct {
+	applied atomic.Int64 // it started, or applied an entry
+	touched atomic.Int64 // a call or a message needed it; stopping: it goes cold
+	rest    atomic.Uint32
+}
+
+const (
+	stopping = -1
+	// touchGrain saves a busy replica most writes of idleness.touched.
+	touchGrain = 10 * time.Millisecond
+)
+
+// Touch keeps the replica from going cold for leastIdle. It returns false if that is too late.
+func (r *Replica) Touch(now time.Duration) bool {
+	i := &r.idle
+	for {
+		was := i.touched.Load()
+		if was == stopping || now-time.Duration(was) < touchGrain || i.touched.CompareAndSwap(was, int64(now)) {
+			return was != stopping
+		}
+	}
+}
+
+// TouchedAt returns the uptime of the last Touch. It is negative once BeginStop has succeeded.
+func (r *Replica) TouchedAt() time.Duration { return time.Duration(r.idle.touched.Load()) }
+
+// AppliedAt returns the uptime at which the replica last applied an entry, or else was started.
+func (r *Replica) AppliedAt() time.Duration { return time.Duration(r.idle.applied.Load()) }
+
+// BeginStop makes every later Touch fail, unless a Touch has come since TouchedAt returned touched. A call therefore
+// either keeps the replica running, or learns that the replica goes cold.
+func (r *Replica) BeginStop(touched time.Duration) bool {
+	return r.idle.touched.CompareAndSwap(int64(touched), stopping)
+}
+
+// Stopping reports whether BeginStop has succeeded.
+func (r *Replica) Stopping() bool { return r.idle.touched.Load() == stopping }
+
+// Rest returns whether the replica could go cold, as the reports to the other hosts say.
+func (r *Replica) Rest() peer.Rest { return peer.Rest(r.idle.rest.Load()) }
+
+// SetRest sets the result of Rest.
+func (r *Replica) SetRest(rest peer.Rest) { r.idle.rest.Store(uint32(rest)) }

@@ -1,0 +1,128 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue"
+)
+
+// leadership is who leads a shard, as a replica of this host last heard.
+type leadership struct {
+	replica queue.ReplicaID
+	term    uint64
+}
+
+// leaderCache keeps what the engine told about leaders.
+type leaderCache struct {
+	mu      sync.Mutex
+	shards  map[uint64]leadership
+	changed *task.Broadcast
+}
+
+func newLeaderCache() *leaderCache {
+	return &leaderCache{shards: make(map[uint64]leadership), changed: task.NewBroadcast()}
+}
+
+func (b *leaderCache) set(shard uint64, l leadership) {
+	b.mu.Lock()
+	b.shards[shard] = l
+	b.mu.Unlock()
+	b.changed.Signal()
+}
+
+// get returns who leads a shard; replica 0: that is not known.
+func (b *leaderCache) get(shard uint64) leadership {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.shards[shard]
+}
+
+func (b *leaderCache) forget(shard uint64) {
+	b.mu.Lock()
+	delete(b.shards, shard)
+	b.mu.Unlock()
+	b.changed.Signal()
+}
+
+// OwnLeader returns the leader that this host's replica knows. The engine's event names a new leader before GetLeaderID
+// does, so a caller that the event has woken gets the event's answer.
+func (e *Engine) OwnLeader(shard uint64) (queue.ReplicaID, uint64) {
+	if !e.gate.enter() {
+		return 0, 0
+	}
+	defer e.gate.leave()
+	leader, term, known, err := e.nodeHost.GetLeaderID(shard)
+	if err != nil {
+		return 0, term
+	}
+	if !known {
+		leader = 0
+	}
+	if told := e.leaders.get(shard); told.term > term || told.term == term && leader == 0 {
+		return told.replica, told.term
+	}
+	return queue.ReplicaID(leader), term
+}
+
+// AwaitLeader implements RaftHost.AwaitLeader.
+func (e *Engine) AwaitLeader(ctx context.Context, shard uint64) error {
+	for {
+		changed := e.leaders.changed.Next()
+		if leader, _ := e.OwnLeader(shard); leader != 0 {
+			return nil
+		}
+		if err := e.Tasks.Await(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
+// RequestTransfer asks the engine once for another leader, and does not wait.
+func (e *Engine) RequestTransfer(shard uint64, to queue.ReplicaID) error {
+	if _, err := e.using(shard); err != nil {
+		return err
+	}
+	if !e.gate.enter() {
+		return task.ShuttingDown()
+	}
+	defer e.gate.leave()
+	err := e.nodeHost.RequestLeaderTransfer(shard, uint64(to))
+	if err != nil && !errors.Is(err, dragonboat.ErrSystemBusy) {
+		return notProposed(shard, err)
+	}
+	return nil
+}
+
+// Campaign makes a replica begin an election, if it is still in a term: by the message of a hand-over.
+func (e *Engine) Campaign(p catalog.Placement, run *Replica, term uint64) {
+	from := run.ID
+	if i := slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool { return r.ID != run.ID && r.Votes() }); i >= 0 {
+		from = p.Replicas[i].ID
+	}
+	e.Inject(raftpb.Message{
+		Type: raftpb.TimeoutNow, ShardID: run.Shard, To: uint64(run.ID), From: uint64(from), Term: term,
+	})
+}
+
+// BootstrapTerm is the term of a shard that had no election yet.
+const BootstrapTerm = 1
+
+// SetLeader records the leader that an event of the engine has announced; 0 means that the shard has none.
+func (e *Engine) SetLeader(shard uint64, leader queue.ReplicaID, term uint64) {
+	e.leaders.set(shard, leadership{leader, term})
+}
+
+// AnnouncedLeader returns the leader of the engine's last event for a shard. The event may be ahead of the replica.
+func (e *Engine) AnnouncedLeader(shard uint64) queue.ReplicaID { return e.leaders.get(shard).replica }
+
+// LeaderChanged returns a channel that is closed at the next change of any shard's leader. A waiter takes the channel
+// before it calls OwnLeader, so that it misses no change.
+func (e *Engine) LeaderChanged() <-chan struct{} { return e.leaders.changed.Next() }

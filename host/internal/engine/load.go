@@ -1,0 +1,58 @@
+package engine
+
+import (
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+const (
+	// A host is busy if its log has taken busyBytes in the last two to three seconds.
+	busyBytes = 8 << 20
+	// updateBytes is what each save of a replica counts as beside its entries, so many small commands are load too.
+	updateBytes = 4 << 10
+	// startBytes is what the start of a replica counts as. It writes next to nothing, but opening its state and
+	// electing its leader take about as much CPU as a write of this size.
+	startBytes = 256 << 10
+)
+
+// writeLoad sums what the engine has saved in each of the last seconds. The zero value is ready, and safe for
+// concurrent use.
+type writeLoad struct {
+	mu     sync.Mutex
+	second int64  // of uptime, which bytes[0] counts
+	bytes  [3]int // newest first
+}
+
+// add takes a save of the engine, which has so many bytes of commands.
+func (l *writeLoad) add(now time.Duration, updates []raftpb.Update, bytes int) {
+	for i := range updates {
+		if len(updates[i].EntriesToSave) > 0 {
+			bytes += updateBytes
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.advanceLocked(now)
+	l.bytes[0] += bytes
+}
+
+func (l *writeLoad) isHigh(now time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.advanceLocked(now)
+	return l.bytes[0]+l.bytes[1]+l.bytes[2] >= busyBytes
+}
+
+func (l *writeLoad) advanceLocked(now time.Duration) {
+	second := int64(now / time.Second)
+	for range min(second-l.second, int64(len(l.bytes))) {
+		l.bytes = [3]int{0, l.bytes[0], l.bytes[1]}
+	}
+	l.second = max(l.second, second)
+}
+
+// Busy reports whether the host has lately written, or started replicas, so much that its load may explain a late
+// commit.
+func (e *Engine) Busy() bool { return e.progress.load.isHigh(e.Tasks.Uptime()) }

@@ -1,0 +1,147 @@
+package engine
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lni/dragonboat/v4/config"
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/internal/health"
+)
+
+// applyAllowance is how long an apply may take before the engine counts as waiting. The store holds writes up for some
+// seconds when its compactions fall behind.
+const applyAllowance = 3500 * time.Millisecond
+
+// progress notes how the engine's step workers and applies get on. A worker with a replica saves to the log with every
+// tick, also if there is nothing to save. Times are uptimes. Safe for concurrent use.
+type progress struct {
+	now     func() time.Duration
+	workers []stepWorker
+	writes  health.Meter
+	load    writeLoad
+
+	mu       sync.Mutex
+	applying map[uint64]time.Duration // by shard, since when
+
+	beforeSave atomic.Pointer[func([]raftpb.Update)] // a test's slow disk
+}
+
+type stepWorker struct {
+	replicas atomic.Int64
+	last     atomic.Int64 // when it last went round, or got its first replica
+	saving   atomic.Int64 // when the save under way began; 0: none is
+}
+
+func newProgress(workers uint64, now func() time.Duration) *progress {
+	return &progress{now: now, workers: make([]stepWorker, workers), applying: map[uint64]time.Duration{}}
+}
+
+// count takes the start (1) or the stop (-1) of a shard's replica.
+func (s *progress) count(shard uint64, change int64) {
+	w := &s.workers[shard%uint64(len(s.workers))]
+	if w.replicas.Load() == 0 {
+		w.last.Store(int64(s.now()))
+	}
+	w.replicas.Add(change)
+}
+
+// update takes the beginning or the end of an apply.
+func (s *progress) update(shard uint64, begins bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if begins {
+		s.applying[shard] = s.now()
+	} else {
+		delete(s.applying, shard)
+	}
+}
+
+// waits returns the age of the oldest save under way, and how long the engine has stood still. Nothing before from
+// counts.
+func (s *progress) waits(from time.Duration) (disk, engine time.Duration) {
+	now := s.now()
+	for i := range s.workers {
+		w := &s.workers[i]
+		if began := time.Duration(w.saving.Load()); began != 0 {
+			disk = max(disk, now-max(began, from))
+		} else if w.replicas.Load() > 0 {
+			engine = max(engine, now-max(time.Duration(w.last.Load()), from))
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, began := range s.applying {
+		engine = max(engine, now-max(began, from)-applyAllowance)
+	}
+	return disk, engine
+}
+
+// timedLogFactory makes a log that tells steps and saved of each save.
+type timedLogFactory struct {
+	config.LogDBFactory
+	progress *progress
+	saved    func([]raftpb.Update)
+	wrap     func(raftio.ILogDB) raftio.ILogDB
+}
+
+// Create implements config.LogDBFactory.
+func (f timedLogFactory) Create(c config.NodeHostConfig, busy config.LogDBCallback, a, b []string) (raftio.ILogDB, error) {
+	log, err := f.LogDBFactory.Create(c, busy, a, b)
+	if err != nil {
+		return nil, err
+	}
+	return timedLog{f.wrap(log), f.progress, f.saved}, nil
+}
+
+type timedLog struct {
+	raftio.ILogDB
+	progress *progress
+	saved    func([]raftpb.Update)
+}
+
+// SaveRaftState implements raftio.ILogDB. The engine numbers its workers from 1.
+func (l timedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error {
+	w, began := &l.progress.workers[worker-1], l.progress.now()
+	w.saving.Store(int64(max(began, 1)))
+	if before := l.progress.beforeSave.Load(); before != nil {
+		(*before)(updates)
+	}
+	err := l.ILogDB.SaveRaftState(updates, worker)
+	if err == nil {
+		l.saved(updates)
+	}
+	now := l.progress.now()
+	w.last.Store(int64(now))
+	w.saving.Store(0)
+	if bytes, durable := savedBytes(updates); durable {
+		l.progress.writes.Wrote(began, now, bytes)
+		l.progress.load.add(now, updates, bytes)
+	}
+	return err
+}
+
+// savedBytes returns the size of the commands in a save, and whether the save has entries, and so an fsync.
+func savedBytes(updates []raftpb.Update) (bytes int, durable bool) {
+	for i := range updates {
+		for j := range updates[i].EntriesToSave {
+			bytes, durable = bytes+len(updates[i].EntriesToSave[j].Cmd), true
+		}
+	}
+	return bytes, durable
+}
+
+// Waits returns how long the oldest unfinished save has waited for the disk, and how long the engine has made no
+// progress for another reason. Time before the uptime from does not count.
+func (e *Engine) Waits(from time.Duration) (disk, engine time.Duration) {
+	return e.progress.waits(from)
+}
+
+// WriteMeter returns the meter of the log's fsyncs.
+func (e *Engine) WriteMeter() *health.Meter { return &e.progress.writes }
+
+// OnUpdate records that a shard's state machine begins or ends an apply, so that Waits notices an apply that hangs.
+func (e *Engine) OnUpdate(shard uint64, begins bool) { e.progress.update(shard, begins) }

@@ -1,0 +1,191 @@
+package engine
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/lni/dragonboat/v4/client"
+
+	"github.com/tierq/tierq/host/internal/clock"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/flow"
+	"github.com/tierq/tierq/queue"
+)
+
+// Replica is a replica of this host that the engine has.
+type Replica struct {
+	Shard   uint64
+	ID      queue.ReplicaID
+	Witness bool
+	session *client.Session
+	reads   readSlots // guarded by the shard's lock
+	clock   clock.ShardClock
+	state   liveState // full replicas of queues
+	usage   lastUsage
+	backlog flow.Backlog // the entries that a follower has received and not applied
+	idle    idleness
+	slots   []any // the state of other parts, by the index of their Slot
+
+	starved   atomic.Bool   // see peer.ShardReport
+	withheld  atomic.Bool   // the replica must serve nothing
+	savedTerm atomic.Uint64 // the last term on disk
+	applied   atomic.Uint64 // as the state machine last told
+	opened    atomic.Uint64 // the applied index when the engine opened the state
+	received  atomic.Uint64 // index of the newest snapshot of which something was received
+	recovered atomic.Uint64 // index of the newest snapshot that the engine has installed
+
+	lastMu              sync.Mutex
+	lastIndex, lastTerm uint64        // of the last durable entry
+	onSave              chan struct{} // closed at the next save; nil if nobody waits
+}
+
+// NewReplica returns the record of a replica that is about to be started.
+func (e *Engine) NewReplica(shard uint64, id queue.ReplicaID, witness bool) *Replica {
+	r := &Replica{Shard: shard, ID: id, Witness: witness, slots: newSlots()}
+	r.idle.applied.Store(int64(e.Tasks.Uptime()))
+	return r
+}
+
+// Key returns the replica's key in the journal and the log.
+func (r *Replica) Key() datadir.ReplicaKey {
+	return datadir.ReplicaKey{Shard: r.Shard, Replica: uint64(r.ID)}
+}
+
+// Applied returns the applied index of the replica's state. It is 0 for a witness and for the catalog.
+func (r *Replica) Applied() uint64 { return r.applied.Load() }
+
+// Received returns the index of the newest snapshot of which any chunk has arrived.
+func (r *Replica) Received() uint64 { return r.received.Load() }
+
+// Recovered returns the index of the newest snapshot that the engine has installed.
+func (r *Replica) Recovered() uint64 { return r.recovered.Load() }
+
+// SetRecovered records that the engine has installed the snapshot at an index.
+func (r *Replica) SetRecovered(index uint64) { r.recovered.Store(index) }
+
+// Withheld reports whether the replica must serve nothing, because of a quarantine, a dispute or a missing proof.
+func (r *Replica) Withheld() bool { return r.withheld.Load() }
+
+// SetWithheld sets the result of Withheld, and reports whether that result has changed.
+func (r *Replica) SetWithheld(withheld bool) (changed bool) {
+	return r.withheld.Swap(withheld) != withheld
+}
+
+// Starved reports whether the homes on this replica cannot renew their lease.
+func (r *Replica) Starved() bool { return r.starved.Load() }
+
+// SetStarved sets the result of Starved.
+func (r *Replica) SetStarved(starved bool) { r.starved.Store(starved) }
+
+// State returns the state of a queue's full replica, from the time that the engine opens it until CloseState.
+func (r *Replica) State() (queue.Reader, bool) { return r.state.get() }
+
+// WithState calls f with the replica's state, unless CloseState was called. The host's callbacks run inside it, so none
+// of them follows the callback for the replica's stop.
+func (r *Replica) WithState(f func(queue.Reader)) { r.state.call(f) }
+
+// CloseState waits for the calls of WithState, and makes later ones do nothing. It reports whether the state was open.
+func (r *Replica) CloseState() (wasOpen bool) { return r.state.stop() }
+
+// Usage returns what the replica's state stores, or the last known value if an apply holds the state's lock for long.
+// ok is false if the replica has no open state.
+func (r *Replica) Usage() (_ queue.Usage, ok bool) {
+	state, ok := r.state.get()
+	if !ok {
+		return queue.Usage{}, false
+	}
+	return r.usage.of(state), true
+}
+
+// AppliedAll says whether what is in the log has been applied.
+func (r *Replica) AppliedAll() bool {
+	r.lastMu.Lock()
+	defer r.lastMu.Unlock()
+	return r.applied.Load() >= r.lastIndex
+}
+
+func (r *Replica) OnSaved(index, term uint64) {
+	r.lastMu.Lock()
+	r.lastIndex, r.lastTerm = index, term
+	if r.onSave != nil {
+		close(r.onSave)
+		r.onSave = nil
+	}
+	r.lastMu.Unlock()
+}
+
+// NextSave returns nil if the replica has saved an index that it has appended as the leader of a term. Otherwise it
+// returns a channel that the next save closes.
+func (r *Replica) NextSave(index, term uint64) <-chan struct{} {
+	r.lastMu.Lock()
+	defer r.lastMu.Unlock()
+	if r.lastIndex >= index || r.lastTerm > term { // A later leader may have shortened the log since.
+		return nil
+	}
+	if r.onSave == nil {
+		r.onSave = make(chan struct{})
+	}
+	return r.onSave
+}
+
+// liveState is the state of a full replica while it runs.
+type liveState struct {
+	mu      sync.RWMutex // held for reading by callbacks
+	stopped bool
+	reader  queue.Reader
+}
+
+// Call runs a callback unless the replica was stopped.
+func (l *liveState) call(f func(queue.Reader)) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if !l.stopped {
+		f(l.reader)
+	}
+}
+
+// Stop waits for callbacks and keeps later ones out. It returns whether the state had been opened.
+func (l *liveState) stop() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+	return l.reader != nil
+}
+
+func (l *liveState) open(r queue.Reader) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reader = r
+}
+
+// Get returns the reader of a replica that is open and runs.
+func (l *liveState) get() (queue.Reader, bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.reader, l.reader != nil && !l.stopped
+}
+
+// LastEntry returns the index and the term of the last durable entry.
+func (r *Replica) LastEntry() (index, term uint64) {
+	r.lastMu.Lock()
+	defer r.lastMu.Unlock()
+	return r.lastIndex, r.lastTerm
+}
+
+// FlushAhead makes a replica's state durable before a snapshot. The engine's own sync stops the shard's apply, and then
+// has only a short flush to wait for.
+func (r *Replica) Flush() {
+	if reader, ok := r.state.get(); ok {
+		reader.(*queue.QueueStateMachine).Shard().Sync()
+	}
+}
+
+// NoteReceived takes it that something of a whole state has come. The engine tells of one that came whole when the next one may be on its way.
+func (r *Replica) NoteReceived(index uint64) {
+	for {
+		was := r.received.Load()
+		if index <= was || r.received.CompareAndSwap(was, index) {
+			return
+		}
+	}
+}

@@ -1,0 +1,172 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/lni/dragonboat/v4"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/wal"
+)
+
+const (
+	// sizeCheckEvery is how often a host compares its log with the bound.
+	sizeCheckEvery = 200 * time.Millisecond
+	// quietTicks is how many ticks make the time over which a host finds its log quiet.
+	quietTicks = 50
+)
+
+// Run keeps the log within its bound in bytes. It needs no traffic, so it also cuts the logs of sleeping shards.
+func (c *Compactor) Run(ctx context.Context) {
+	log, bound := c.engine.RaftLog(), c.disk.LogBound()
+	if log == nil { // a stock log does not tell its size
+		return
+	}
+	var before, grown int64
+	for tick := 1; ctx.Err() == nil; tick++ {
+		task.Pause(ctx, sizeCheckEvery)
+		live, quiet := log.Sizes().LiveBytes, false
+		before, grown = live, grown+max(live-before, 0)
+		if tick%quietTicks == 0 {
+			bound = c.disk.LogBound()
+			quiet, grown = grown < quietBytes(bound), 0
+		}
+		if low := c.disk.IsLow(); live > limitsOf(bound, 0, quiet, low).atDepth[keepForAll] {
+			logs, heldBytes := c.shardLogs(log)
+			for _, cut := range limitsOf(bound, heldBytes, quiet, low).plan(logs) {
+				c.beginCompaction(log, cut)
+			}
+		}
+	}
+}
+
+// shardLogs measures the logs that can be cut now, and those that fetches hold.
+func (c *Compactor) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
+	for run := range c.engine.Replicas() {
+		switch run := run; {
+		case run.Witness || compactions.Of(run).byBytes.Load():
+		case c.pins.Holds(run.Shard):
+			heldBytes += log.EntryBytes(run.Shard, uint64(run.ID))
+		default:
+			s := shardLog{shard: run.Shard, index: c.compactionIndexes(log, run)}
+			for depth, index := range s.index {
+				if depth > 0 && index == s.index[depth-1] {
+					s.bytes[depth] = s.bytes[depth-1]
+					continue
+				}
+				_, s.bytes[depth] = log.Prefix(run.Shard, uint64(run.ID), index, math.MaxInt64)
+			}
+			logs = append(logs, s)
+		}
+	}
+	return logs, heldBytes
+}
+
+// compactionIndexes returns how far a replica's log may be cut at each depth. A follower keeps entries for the others too,
+// because it may lead next.
+func (c *Compactor) compactionIndexes(log *wal.Log, run *engine.Replica) (index [compactionDepths]uint64) {
+	if run.Shard == catalog.ShardID { // its state is small, so no replica is waited for
+		marks, _ := log.Marks(run.Shard, uint64(run.ID))
+		if marks.Commit <= marks.SnapshotIndex {
+			return index
+		}
+		return [...]uint64{marks.Commit - 1, marks.Commit - 1, marks.Commit - 1}
+	}
+	applied := run.Applied()
+	index = [...]uint64{applied, applied, applied}
+	if c.engine.Sender().CatchingUp(run.Shard) {
+		return [...]uint64{keepForNone: applied}
+	}
+	first := log.FirstEntry(run.Shard, uint64(run.ID))
+	p, _ := c.roster.Placement(run.Shard)
+	for _, r := range p.Replicas {
+		if r.ID == run.ID || r.Birth == catalog.BirthWitness || r.State >= catalog.ReplicaLost {
+			continue
+		}
+		report, runs := c.peers.Reported(r.HostID, run.Shard)
+		if runs && report.LastIndex+1 < first { // the replica needs a state anyway
+			continue
+		}
+		index[keepForAll] = min(index[keepForAll], report.Applied)
+		if alive, _ := c.roster.Alive(r.HostID); alive && runs {
+			index[keepForRunning] = min(index[keepForRunning], report.Applied)
+		}
+	}
+	return index
+}
+
+// Shrink begins to compact a replica's log from size bytes down to limit, before the replica goes cold. It keeps the
+// entries that another full replica still needs, and then does nothing, unless force is set.
+func (c *Compactor) Shrink(run *engine.Replica, size, limit int64, force bool) {
+	log, to := c.engine.RaftLog(), run.Applied()
+	if compactions.Of(run).byBytes.Load() || c.compactionIndexes(log, run)[keepForAll] < to && !force {
+		return
+	}
+	if _, below := log.Prefix(run.Shard, uint64(run.ID), to-1, math.MaxInt64); size-below <= limit {
+		to-- // That compaction needs no further entry.
+	}
+	c.beginCompaction(log, plannedCompaction{shard: run.Shard, maxIndex: to, bytes: math.MaxInt64})
+}
+
+// beginCompaction does not wait, so that a replica which hangs holds up no other cut.
+func (c *Compactor) beginCompaction(log *wal.Log, cut plannedCompaction) {
+	run, err := c.engine.FullReplica(cut.shard)
+	if err != nil {
+		return
+	}
+	to, _ := log.Prefix(run.Shard, uint64(run.ID), cut.maxIndex, cut.bytes)
+	if to == 0 {
+		return
+	}
+	compactions.Of(run).byBytes.Store(true)
+	c.Tasks.Go(func(ctx context.Context) {
+		defer compactions.Of(run).byBytes.Store(false)
+		ctx, cancel := context.WithTimeout(ctx, c.engine.RoundTimeout(c.ProposeTimeout))
+		defer cancel()
+		err := c.compactTo(ctx, run, to)
+		if errors.Is(err, dragonboat.ErrSystemBusy) { // a cut by entries is under way
+			return
+		} else if err != nil {
+			c.Log.Debug("the log is not cut yet", zap.Uint64("shard", run.Shard), zap.Error(err))
+			task.Pause(ctx, time.Second)
+			return
+		}
+		// The engine removes the entries in the replica's next step.
+		for ctx.Err() == nil && log.FirstEntry(run.Shard, uint64(run.ID)) <= to {
+			task.Pause(ctx, sizeCheckEvery/4)
+		}
+	})
+}
+
+// compactTo has the engine remove a replica's entries up to an index. The engine cuts only with a new snapshot, and only
+// below that snapshot. An idle shard has no entry for such a snapshot, so the shard gets an empty command first.
+func (c *Compactor) compactTo(ctx context.Context, run *engine.Replica, to uint64) error {
+	if run.Shard == catalog.ShardID {
+		return c.engine.SnapshotAndCompact(ctx, run.Shard, to)
+	}
+	run.Flush()
+	if to < run.Applied() {
+		if err := c.engine.SnapshotAndCompact(ctx, run.Shard, to); !errors.Is(err, dragonboat.ErrRejected) {
+			return err
+		}
+	}
+	stamp, err := c.engine.Stamp(run.Shard)
+	if err != nil {
+		return err
+	}
+	empty, err := queue.EncodeCommand(nil, &queue.Retention{Stamp: stamp})
+	if err == nil {
+		_, err = c.engine.Propose(ctx, run.Shard, empty)
+	}
+	if err != nil {
+		return err
+	}
+	return c.engine.SnapshotAndCompact(ctx, run.Shard, to)
+}

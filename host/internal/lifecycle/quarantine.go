@@ -1,0 +1,86 @@
+package lifecycle
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/storage"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// smallEvidenceBytes is the evidence that is stored even on a nearly full disk.
+const smallEvidenceBytes = 1 << 20
+
+// Quarantine implements RaftHost.Quarantine.
+func (i *Isolation) Quarantine(shard uint64, replica queue.ReplicaID, index uint64, reason string, heal bool) error {
+	if err := i.checkPresent(shard, replica); err != nil {
+		return err
+	}
+	key := datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}
+	i.setStanding(key, func(s storage.Standing) storage.Standing {
+		if !s.Quarantined {
+			s = storage.Standing{Quarantined: true, Index: index, Reason: storage.CleanReason(reason)}
+			storage.LogQuarantine(i.Log, key, s)
+		}
+		s.Heal = s.Heal || heal
+		return s
+	})
+	return nil
+}
+
+// Dispute implements RaftHost.Dispute.
+func (i *Isolation) Dispute(shard uint64, replica queue.ReplicaID, index uint64, serving queue.ReplicaID) error {
+	if err := i.checkPresent(shard, replica); err != nil {
+		return err
+	}
+	if serving == 0 {
+		return code.New(code.InvalidArgument, "serving: name the replica of shard %d that is to serve", shard)
+	}
+	i.setStanding(datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}, func(s storage.Standing) storage.Standing {
+		if s.Quarantined || s.Index > index {
+			return s
+		}
+		return storage.Standing{Disputed: true, Serving: serving, Index: index}
+	})
+	return nil
+}
+
+// EndDispute removes the dispute of this host's replica of a shard, if there is one. After an error the dispute stays.
+func (i *Isolation) EndDispute(shard uint64) error {
+	_, err := i.lift(i.roster.Present(shard), func(s storage.Standing) bool { return s.Disputed })
+	return err
+}
+
+// Release implements RaftHost.Release.
+func (i *Isolation) Release(shard uint64) error {
+	key := i.roster.Present(shard)
+	lifted, err := i.lift(key, func(s storage.Standing) bool { return s.Quarantined || s.Unproven })
+	if lifted {
+		i.Log.Warn("an operator has accepted a replica's state as it is", event.Is("replica-released"),
+			zap.Uint64("shard", shard), zap.Uint64("replica", key.Replica))
+	}
+	return err
+}
+
+// SaveEvidence implements RaftHost.SaveEvidence.
+func (i *Isolation) SaveEvidence(shard uint64, replica queue.ReplicaID, data []byte) error {
+	switch err := i.checkPresent(shard, replica); {
+	case err != nil:
+		return err
+	case len(data) > storage.MaxEvidenceBytes:
+		return code.New(code.TooLarge, "evidence: %d bytes, at most %d are stored", len(data), storage.MaxEvidenceBytes)
+	case len(data) > smallEvidenceBytes && uint64(len(data)) > i.disk.Spare():
+		return code.New(code.StorageHighWatermark, "the disk has no room for %d bytes of evidence", len(data))
+	}
+	defer i.Wake() // the queue may have been deleted meanwhile
+	return i.verdicts.SaveEvidence(datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}, data)
+}
+
+func (i *Isolation) checkPresent(shard uint64, replica queue.ReplicaID) error {
+	if replica == 0 || i.roster.Present(shard).Replica != uint64(replica) {
+		return code.New(code.NotReplica, "host %d holds no full replica %d of shard %d", i.HostID, replica, shard)
+	}
+	return nil
+}

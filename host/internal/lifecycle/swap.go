@@ -1,0 +1,289 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+)
+
+// ErrStaleFetch says that a fetched state no longer fits its replica. Nothing has changed, and a new fetch may succeed.
+var ErrStaleFetch = errors.New("the replica has moved on since its state was fetched")
+
+// Swap orders that a fetched state replace the state of a replica.
+type Swap struct {
+	Key    datadir.ReplicaKey
+	Index  uint64 // the applied index of the fetched state
+	Anchor []byte // from Listing
+	Stage  *store.Stage
+	Whole  bool          // the stage is the whole state; otherwise the state at base, less drop, plus the stage is
+	Drop   []store.Range // of a merge
+	Base   uint64        // of a merge
+	// Placed, unless nil, runs once the new state is durable, before the start. It must not start or stop replicas.
+	Placed func()
+	// After, unless nil, is called after each step: the place of a test's crash.
+	After func(SwapStep)
+}
+
+type SwapStep string
+
+const (
+	SwapStopped   SwapStep = "stop"
+	SwapHasTerm   SwapStep = "term"
+	SwapCommitted SwapStep = "state"
+	SwapSynced    SwapStep = "sync"
+	SwapRecorded  SwapStep = "record"
+)
+
+// swapper carries out one stateSwitch.
+type swapper struct {
+	Swap
+	runner *Runner
+	at     Anchor
+	log    AnchoredLog
+	shard  *store.Shard
+	merge  *store.Batch // nil for a whole state
+}
+
+// Swap stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It
+// returns how long the replica was stopped. The replica may be stopped already, and its state may go back.
+//
+// An error before the call of placed leaves the old state and the stage. After any error the replica runs again if it
+// may, at the latest by the reconcile loop.
+func (r *Runner) Swap(ctx context.Context, s Swap) (stopped time.Duration, err error) {
+	if !r.engine.Enter() {
+		return 0, task.ShuttingDown()
+	}
+	defer r.engine.Leave()
+	w := &swapper{Swap: s, runner: r, log: AnchoredLog{r.engine.RaftLog(), s.Key}}
+	if w.After == nil {
+		w.After = func(SwapStep) {}
+	}
+	if stopped, err = w.run(ctx); errors.Is(err, store.ErrSuperseded) {
+		err = fmt.Errorf("%w: %w", ErrStaleFetch, err)
+	}
+	if err != nil {
+		err = fmt.Errorf("switch shard %d to index %d: %w", s.Key.Shard, s.Index, err)
+	}
+	return stopped, err
+}
+
+func (w *swapper) run(ctx context.Context) (stopped time.Duration, err error) {
+	if err := w.open(); err != nil {
+		return 0, err
+	}
+	if !w.Whole {
+		if w.merge, err = w.Stage.PrepareMerge(w.Drop); err != nil {
+			return 0, err
+		}
+		defer w.merge.Close()
+		// The staged keys are written a second time, and a flush without room would end the host.
+		if err := w.runner.disk.Install(w.Key.Shard, uint64(w.merge.Bytes())); err != nil {
+			return 0, err
+		}
+		defer w.runner.disk.EndInstall(w.Key.Shard)
+	}
+	w.runner.store.Sync() // leaves little for the flush during the stop
+	// The locks keep the reconcile loop from starting or removing the replica halfway.
+	defer w.runner.beginStart(w.runner.journal.Get(w.Key).Starts > 0)()
+	mu := w.runner.shardLock(w.Key.Shard)
+	mu.Lock()
+	defer mu.Unlock()
+	if err := errors.Join(ctx.Err(), w.check()); err != nil {
+		return 0, err
+	}
+	defer w.runner.Revisit(w.Key.Shard)
+	began := time.Now()
+	w.runner.stopLocked(w.Key.Shard)
+	err = errors.Join(w.replace(ctx), w.start())
+	return time.Since(began), err
+}
+
+// open checks that order, anchor and stage belong together.
+func (w *swapper) open() (err error) {
+	if w.log.Log == nil {
+		return ErrStockLog
+	}
+	if w.at, err = DecodeAnchor(w.Anchor); err != nil {
+		return err
+	}
+	if w.at.Shard != w.Key.Shard || w.at.Applied != w.Index {
+		return fmt.Errorf("the anchor is of shard %d at index %d", w.at.Shard, w.at.Applied)
+	}
+	staged, err := w.Stage.ReadSnapshot()
+	if err != nil {
+		return err
+	}
+	applied, err := takeApplied(staged)
+	if err != nil {
+		return err
+	}
+	if applied == 0 && !w.Whole {
+		applied = w.Base
+	}
+	if applied != w.Index {
+		return fmt.Errorf("the staged state is at index %d", applied)
+	}
+	w.shard, err = w.runner.store.Shard(w.Key.Shard)
+	return err
+}
+
+// takeApplied returns the applied index of a snapshot, 0 for an empty state, and closes the snapshot.
+func takeApplied(s *store.Snapshot) (uint64, error) {
+	meta, _, err := queue.PositionOf(s)
+	return uint64(meta.Applied), errors.Join(err, s.Close())
+}
+
+// replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
+// new state must not bring it back.
+func (w *swapper) replica() (catalog.Placement, catalog.Replica, error) {
+	p, _ := w.runner.roster.Placement(w.Key.Shard)
+	r, here := p.OnHost(w.runner.HostID)
+	switch rec := w.runner.journal.Get(w.Key); {
+	case w.runner.Tasks.Stopped():
+		return p, r, task.ShuttingDown()
+	case rec.Lost || rec.Begun && !rec.Removing && !w.runner.engine.HasData(w.Key):
+		return p, r, ErrLost
+	case !here || uint64(r.ID) != w.Key.Replica || p.Deleted || r.State.Gone() || rec.Removing || !rec.Begun:
+		return p, r, engine.NotReplica(w.Key.Shard)
+	case rec.Starts >= MaxStarts:
+		return p, r, ErrLeftOut
+	}
+	return p, r, nil
+}
+
+// check says why the state does not fit the replica now.
+func (w *swapper) check() error {
+	_, r, err := w.replica()
+	if err != nil {
+		return err
+	}
+	if !w.at.admits(r) {
+		return fmt.Errorf("the anchor's membership has no place for replica %d", r.ID)
+	}
+	if err := w.Stage.Err(); err != nil {
+		return err
+	}
+	// A record above the state's index does no harm if no command lies between.
+	if record, err := w.log.Log.GetSnapshot(w.Key.Shard, w.Key.Replica); err != nil {
+		return err
+	} else if record.OnDiskIndex > w.Index {
+		return fmt.Errorf("%w: its snapshot record needs a state at index %d", ErrStaleFetch, record.OnDiskIndex)
+	}
+	if w.Whole {
+		return nil
+	}
+	applied, err := takeApplied(w.shard.ReadSnapshot())
+	if err == nil && applied != w.Base {
+		err = fmt.Errorf("%w: it has applied index %d, not %d", ErrStaleFetch, applied, w.Base)
+	}
+	return err
+}
+
+// replace changes the store and the log of the stopped replica. The store has no log of its own, so the state is
+// flushed before the record may drop entries.
+func (w *swapper) replace(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
+	defer context.AfterFunc(w.runner.Tasks.Context(), cancel)()
+	// The engine closes the state machine when its last worker has let go, so the log rests too.
+	if err := w.runner.store.AwaitUnused(ctx, w.Key.Shard); err != nil {
+		return fmt.Errorf("%w: %w", engine.ErrBusy, err)
+	}
+	w.After(SwapStopped)
+	if err := w.check(); err != nil {
+		return err
+	}
+	if _, err := w.log.fit(w.at); err != nil {
+		return err
+	}
+	if err := w.log.saveTerm(w.at); err != nil {
+		return err
+	}
+	w.After(SwapHasTerm)
+	if err := w.commit(); err != nil {
+		return err
+	}
+	w.After(SwapCommitted)
+	w.shard.Sync()
+	w.After(SwapSynced)
+	if w.Placed != nil {
+		w.Placed()
+	}
+	if err := w.runner.finishSwap(w.Key); err != nil {
+		return err
+	}
+	w.After(SwapRecorded)
+	return nil
+}
+
+// commit writes the state and the mark in one batch.
+func (w *swapper) commit() error {
+	w.Stage.SetMark(w.Anchor)
+	if w.Whole {
+		return w.Stage.Adopt()
+	}
+	return w.Stage.CommitMerge(w.merge)
+}
+
+// start starts the replica, unless a trouble keeps it stopped.
+func (w *swapper) start() error {
+	for began := time.Now(); ; task.Pause(w.runner.Tasks.Context(), 5*time.Millisecond) {
+		p, r, err := w.replica()
+		if err != nil || w.runner.failures.CheckStart(w.Key.Shard) != nil {
+			return err
+		}
+		if err := w.runner.startLocked(p, r); !errors.Is(err, engine.ErrBusy) || time.Since(began) > time.Second {
+			return err
+		}
+	}
+}
+
+// finishSwap saves the snapshot record that a mark in the store asks for. It precedes every start of a full replica.
+//
+// A mark that cannot be used stays, and the replica starts without the record. The state is then ahead of the log: the
+// engine skips the entries that the state has, and the replica catches up again.
+func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
+	log := AnchoredLog{r.engine.RaftLog(), key}
+	shard, err := r.store.Shard(key.Shard)
+	if err != nil || log.Log == nil {
+		return nil // the state machine reports a shard that does not open
+	}
+	a, marked, err := MarkedAnchor(shard)
+	if err != nil {
+		r.Log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
+			zap.Uint64("shard", key.Shard), zap.Error(err))
+	}
+	if !marked {
+		return nil
+	}
+	if err := log.SaveRecord(a); err != nil {
+		return fmt.Errorf("save the snapshot record of shard %d at index %d: %w", key.Shard, a.Index, err)
+	}
+	return shard.ClearMark()
+}
+
+// MarkedAnchor returns the anchor of a switch whose state is in the store and whose record may be missing.
+func MarkedAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
+	mark, found, err := shard.Mark()
+	if !found || err != nil {
+		return a, false, err
+	}
+	if a, err = DecodeAnchor(mark); err != nil {
+		return a, false, err
+	}
+	applied, err := takeApplied(shard.ReadSnapshot())
+	if err == nil && (a.Shard != shard.ID() || applied < a.Applied) {
+		err = fmt.Errorf("the mark is of shard %d at index %d, the state at index %d", a.Shard, a.Applied, applied)
+	}
+	return a, err == nil, err
+}

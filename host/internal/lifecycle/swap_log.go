@@ -1,0 +1,177 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/wal"
+	"github.com/tierq/tierq/witness"
+)
+
+// ErrStockLog refuses listings and switches on a host that runs one of the logs for comparison.
+var ErrStockLog = errors.New("fetching a state needs the host's own kind of Raft log")
+
+// AnchoredLog is a replica's Raft log as a switch sees it. Its methods may write only while the engine has let go of
+// the replica.
+type AnchoredLog struct {
+	Log *wal.Log
+	Key datadir.ReplicaKey
+}
+
+// logFit is how a log stands to an anchor.
+type logFit int
+
+const (
+	logCovers  logFit = iota // the newest snapshot record is at or above the anchor
+	logMatches               // the log has the anchor's entry, so the entries behind it may be committed
+	logLacks                 // the log ends before the anchor, or has an entry of another term there
+)
+
+// fit compares the log with an anchor, by the rule of Raft's InstallSnapshot.
+func (l AnchoredLog) fit(a Anchor) (logFit, error) {
+	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
+	if marks.SnapshotIndex >= a.Index {
+		return logCovers, nil
+	}
+	list, _, err := l.Log.IterateEntries(nil, 0, l.Key.Shard, l.Key.Replica, a.Index, a.Index+1, 1)
+	switch {
+	case err != nil:
+		return 0, err
+	case len(list) == 1 && list[0].Term == a.Term:
+		return logMatches, nil
+	case marks.Commit >= a.Index:
+		return 0, fmt.Errorf("the committed entry %d is not of the anchor's term %d", a.Index, a.Term)
+	}
+	return logLacks, nil
+}
+
+// update returns the replica's term, vote and commit index. A term below the anchor's is raised, as by any message of
+// that term: the replica cannot have voted in the new term.
+func (l AnchoredLog) update(a Anchor) (raftpb.Update, error) {
+	saved, err := l.Log.ReadRaftState(l.Key.Shard, l.Key.Replica, 0)
+	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
+		return raftpb.Update{}, err
+	}
+	u := raftpb.Update{ShardID: l.Key.Shard, ReplicaID: l.Key.Replica, State: saved.State}
+	if u.Term < a.Term {
+		u.Term, u.Vote = a.Term, 0
+	}
+	return u, nil
+}
+
+// saveTerm makes sure that the log has a term before the store has a state. The engine takes a replica without a term
+// for new, and panics if its state is not empty. So even a start that does not read the mark is safe.
+func (l AnchoredLog) saveTerm(a Anchor) error {
+	u, err := l.update(a)
+	if err != nil {
+		return err
+	}
+	return l.Log.SaveRaftState([]raftpb.Update{u}, 0)
+}
+
+// SaveRecord saves the anchor as the newest snapshot record, durably. The anchor's state must be durable. A second call
+// changes nothing.
+func (l AnchoredLog) SaveRecord(a Anchor) error {
+	fit, err := l.fit(a)
+	if err != nil || fit == logCovers {
+		return err
+	}
+	u, err := l.update(a)
+	if err != nil {
+		return err
+	}
+	u.Commit = max(u.Commit, a.Index)
+	save := func() error { return l.Log.SaveRaftState([]raftpb.Update{u}, 0) }
+	if fit == logLacks {
+		u.Snapshot = a.record()
+		return save() // drops every entry
+	}
+	if err := save(); err != nil {
+		return err
+	}
+	u.Snapshot = a.record()
+	return l.Log.SaveSnapshots([]raftpb.Update{u}) // drops no entry
+}
+
+// ErrNotListable says that a replica's log and state do not show one moment: the replica is behind, installs a state,
+// or has just cut its log.
+var ErrNotListable = errors.New("the replica cannot list its state yet")
+
+// Doubts says whether the entries up to an anchor may differ from those that made the state. That takes a switch whose
+// mark was ignored.
+func (l AnchoredLog) Doubts(state *store.Shard, a Anchor) bool {
+	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
+	_, marked, err := state.Mark()
+	return (marked || err != nil) && marks.Commit < a.Index
+}
+
+// Reach returns the last committed index at which the state is still the state at applied.
+func (l AnchoredLog) Reach(applied uint64) (uint64, error) {
+	record, err := l.Log.GetSnapshot(l.Key.Shard, l.Key.Replica)
+	if err != nil {
+		return 0, err
+	} else if applied == 0 || record.OnDiskIndex > applied {
+		return 0, ErrNotListable
+	}
+	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
+	index := max(applied, record.Index)
+	for ; index < marks.Commit; index++ {
+		next, _, err := l.Log.IterateEntries(nil, 0, l.Key.Shard, l.Key.Replica, index+1, index+2, 1)
+		if err != nil || len(next) == 0 || !next[0].IsConfigChange() && !next[0].IsEmpty() {
+			return index, err
+		}
+	}
+	return index, nil
+}
+
+// AnchorOf carries the term and the membership of the newest snapshot record forward to a state.
+func (l AnchoredLog) AnchorOf(ctx context.Context, s *store.Snapshot) (Anchor, error) {
+	meta, _, err := queue.PositionOf(s)
+	if err != nil {
+		return Anchor{}, err
+	}
+	record, err := l.Log.GetSnapshot(l.Key.Shard, l.Key.Replica)
+	if err != nil {
+		return Anchor{}, err
+	}
+	a := Anchor{Shard: l.Key.Shard, Applied: uint64(meta.Applied), Term: record.Term}
+	if a.Index, err = l.Reach(a.Applied); err != nil {
+		return Anchor{}, err
+	}
+	var changes []raftpb.Entry
+	for next := record.Index + 1; next <= a.Index; {
+		list, _, err := l.Log.IterateEntries(nil, 0, l.Key.Shard, l.Key.Replica, next, a.Index+1, scanBytes)
+		if err != nil {
+			return Anchor{}, err
+		} else if len(list) == 0 || ctx.Err() != nil {
+			return Anchor{}, ErrNotListable
+		}
+		for _, e := range list {
+			if a.Term, next = e.Term, e.Index+1; e.IsConfigChange() {
+				changes = append(changes, e)
+			}
+		}
+	}
+	a.Members, err = witness.Membership(record.Membership, changes)
+	return a, err
+}
+
+// scanBytes bounds the entries that AnchorOf reads from the log at once.
+const scanBytes = 4 << 20
+
+// Pending returns the anchor of an interrupted swap, if the replica's next start would replace the log by that anchor.
+func (l AnchoredLog) Pending(state *store.Shard) (Anchor, bool) {
+	a, marked, _ := MarkedAnchor(state) // A start ignores a bad mark too.
+	if !marked {
+		return Anchor{}, false
+	}
+	fit, err := l.fit(a)
+	return a, err == nil && fit == logLacks
+}

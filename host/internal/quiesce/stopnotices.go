@@ -1,0 +1,56 @@
+package quiesce
+
+import (
+	"sync"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+)
+
+// maxStopNotices bounds the notices that wait for one host. A follower that misses its notice wakes the shard again.
+const maxStopNotices = 4096
+
+// stopNotices tell followers by a pulse that their leader has gone cold, if no report reaches their host
+// (host/FORMAT.md#pulse). Safe for concurrent use.
+type stopNotices struct {
+	added *task.Broadcast
+
+	mu      sync.Mutex
+	waiting map[uint64][]raftpb.Entry // by host
+}
+
+func (n *stopNotices) add(to uint64, leader peer.ShardReport) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.waiting == nil {
+		n.waiting = map[uint64][]raftpb.Entry{}
+	}
+	if len(n.waiting[to]) < maxStopNotices {
+		n.waiting[to] = append(n.waiting[to], raftpb.Entry{
+			ClientID: leader.Shard, SeriesID: leader.Replica, Term: leader.Term, Index: leader.LastIndex,
+			Key: leader.DueMs,
+		})
+	}
+	n.added.Signal()
+}
+
+func (n *stopNotices) take(to uint64) []raftpb.Entry {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	entries := n.waiting[to]
+	delete(n.waiting, to)
+	return entries
+}
+
+// decodeStops returns the notices of a pulse as the reports of cold leaders.
+func decodeStops(entries []raftpb.Entry) (stopped []peer.ShardReport) {
+	for _, e := range entries {
+		stopped = append(stopped, peer.ShardReport{
+			Shard: e.ClientID, Replica: e.SeriesID, Leader: e.SeriesID, Term: e.Term, LastTerm: e.Term,
+			LastIndex: e.Index, Applied: e.Index, DueMs: e.Key, Cold: true,
+		})
+	}
+	return stopped
+}

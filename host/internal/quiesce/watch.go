@@ -1,0 +1,167 @@
+package quiesce
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/election"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+)
+
+// watchEvery is how often the watch looks at the other hosts. A change there makes it look at all replicas.
+const watchEvery = 50 * time.Millisecond
+
+// watcher keeps the shards awake that are not calm. It goes by states, not by events, so a wake that is lost is
+// repeated. One goroutine owns it.
+type watcher struct {
+	*Quiescer
+	hosts   map[uint64]contact
+	changed time.Duration // when hosts last did
+	next    time.Duration // when all replicas are looked at again
+}
+
+// contact is how this host hears another one.
+type contact struct {
+	alive, silent bool // neither: never heard; a stalled host is silent
+	heartbeats    bool
+	cut           bool // alive, but Raft does not reach it both ways
+	process       uint64
+}
+
+// Watch runs until ctx ends.
+func (s *Quiescer) Watch(ctx context.Context) {
+	w := &watcher{Quiescer: s}
+	every := min(s.after/10, s.Silence)
+	for ctx.Err() == nil {
+		news := w.checkHosts()
+		if now := s.now(); news || now >= w.next {
+			w.next = now + every
+			for run := range s.engine.Replicas() {
+				w.check(run, news)
+			}
+		}
+		task.Pause(ctx, min(watchEvery, every))
+	}
+}
+
+// checkHosts reports whether the contact to any host has changed.
+func (w *watcher) checkHosts() bool {
+	hosts, silent := map[uint64]contact{}, map[uint64]bool{}
+	for _, id := range w.roster.Others() {
+		c := contact{heartbeats: w.Heartbeats.sleepsAlike(id), process: w.peers.Process(id)}
+		judged := w.roster.Condition(id)
+		c.alive, c.cut = judged.Works(), !judged.Linked
+		if c.silent = !c.alive && c.process != 0; c.silent || c.cut {
+			silent[id] = true
+		}
+		hosts[id] = c
+	}
+	if maps.Equal(hosts, w.hosts) {
+		return false
+	}
+	w.hosts, w.changed = hosts, w.now()
+	w.tracker.SetSilentHosts(silent)
+	return true
+}
+
+// check wakes a replica that must not sleep, long before the engine would quiesce it.
+func (w *watcher) check(run *engine.Replica, news bool) {
+	if run.Witness || !w.Allowed(run.Shard) {
+		return
+	}
+	mayBeAsleep := w.mayBeAsleep(run)
+	switch {
+	case w.leftAwake(run):
+		w.wake(run)
+	case !mayBeAsleep && w.since(&activities.Of(run).active) < w.after/4:
+	case !w.maySleep(run) && !(mayBeAsleep && w.yields(run)):
+		w.wake(run)
+	case news && mayBeAsleep:
+		w.notify(run)
+	}
+}
+
+// leftAwake says whether a follower is still awake after its leader has fallen asleep. The follower would campaign.
+// After a wake all replicas count their idle time from the same moment.
+func (w *watcher) leftAwake(run *engine.Replica) bool {
+	left := activities.Of(run).leaderQuiesced.Load()
+	if left == 0 {
+		return false
+	}
+	if due := time.Duration(left) + w.election/2; w.now() < due {
+		w.next = min(w.next, due)
+		return false
+	}
+	activities.Of(run).leaderQuiesced.CompareAndSwap(left, 0)
+	return activities.Of(run).active.Load() < left && !w.quiesced(run)
+}
+
+// yields says whether a follower of a leader that has just fallen silent lets another follower campaign first. Both
+// would campaign at their next tick, and might split the votes.
+func (w *watcher) yields(run *engine.Replica) bool {
+	due := w.changed + w.election
+	leader, _ := w.engine.OwnLeader(run.Shard)
+	hostID, _ := w.roster.HostOf(run.Shard, leader)
+	if c, known := w.hosts[hostID]; !known || c.alive && c.heartbeats || w.now() >= due {
+		return false
+	}
+	alive := map[uint64]bool{w.HostID: true}
+	for id, c := range w.hosts {
+		alive[id] = c.alive
+	}
+	p, _ := w.roster.Placement(run.Shard)
+	if election.GoesFirst(p, run, leader, w.standings.Of(run.Shard), alive) {
+		return false
+	}
+	w.next = min(w.next, due)
+	return true
+}
+
+// maySleep says whether Raft has nothing to do in a shard, as far as this host can tell: the leader and a quorum are
+// there, and every replica on a host that is alive is level with this one and can sleep too.
+func (s *Quiescer) maySleep(run *engine.Replica) bool {
+	own := s.engine.OwnReport(run)
+	p, ok := s.roster.Placement(run.Shard)
+	_, moves := s.roster.Catalog().Move(run.Shard)
+	marks, _ := s.engine.LogMarks(run.Shard)
+	if !ok || moves || own.Leader == 0 || marks.Commit < marks.Last {
+		return false
+	}
+	voters, there, led := 0, 0, false
+	for _, r := range p.Replicas {
+		if r.State.Gone() {
+			continue
+		}
+		alive := s.roster.Condition(r.HostID).Works()
+		if alive && r.ID != run.ID && !s.isInStep(own, r) {
+			return false
+		}
+		if r.Votes() {
+			voters++
+		}
+		if r.Votes() && alive {
+			there++
+			led = led || r.ID == queue.ReplicaID(own.Leader)
+		}
+	}
+	return led && there > voters/2
+}
+
+// isInStep says whether another replica runs, is where this host's replica is, and sleeps when this one does.
+func (s *Quiescer) isInStep(own peer.ShardReport, r catalog.Replica) bool {
+	got, ok := s.peers.Reported(r.HostID, own.Shard)
+	switch {
+	case !ok || got.Cold || !s.Heartbeats.sleepsAlike(r.HostID) || !s.roster.Reachable(r.HostID):
+		return false
+	case got.Replica != uint64(r.ID) || got.Leader != own.Leader || got.Term != own.Term:
+		return false
+	case r.Birth == catalog.BirthWitness: // After a restart a witness reports no entry until it saves one.
+		return got.LastIndex == own.LastIndex || got.LastIndex == 0
+	}
+	return got.LastIndex == own.LastIndex && got.Applied == own.Applied
+}

@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/diskspace"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/wal"
+)
+
+const (
+	// The largest reserves of a full host and of a witness host.
+	FullReserveBytes    = 128 << 20
+	witnessReserveBytes = 16 << 20
+	// On a disk with roomyBytes free, the reserve is made after reserveDelay: a short-lived host needs none.
+	roomyBytes   = 4 << 30
+	reserveDelay = time.Minute
+)
+
+// Disk is the file system of the data directory: its room, its reserve, and whether it is nearly full.
+type Disk struct {
+	*env.Env
+	*diskspace.Disk
+	opts Options
+	low  atomic.Bool // as the log has last found
+}
+
+func newDisk(e *env.Env, o Options) *Disk {
+	d := &Disk{Env: e, opts: o}
+	d.Disk = diskspace.NewDisk(d.Usage, o.LowSpaceBytes)
+	return d
+}
+
+// IsLow says whether the disk is nearly full.
+func (d *Disk) IsLow() bool { return d.low.Load() }
+
+// Usage describes the file system of the data directory.
+func (d *Disk) Usage() (diskspace.Usage, error) {
+	if d.opts.DiskUsage != nil {
+		return d.opts.DiskUsage()
+	}
+	return diskspace.Stat(d.DataDir)
+}
+
+func (d *Disk) reserve() diskspace.Reserve {
+	r := diskspace.Reserve{Path: filepath.Join(d.DataDir, datadir.ReserveFile), MaxBytes: FullReserveBytes}
+	if d.opts.Role == catalog.HostWitness {
+		r.MaxBytes = witnessReserveBytes
+	}
+	return r
+}
+
+// maxUnflushedBytes bounds what the store writes again after a crash to half of the reserve; 0 is the store's default.
+func (d *Disk) maxUnflushedBytes() int64 {
+	u, err := d.Usage()
+	if err != nil || u.Total == 0 {
+		return 0
+	}
+	return max(int64(d.reserve().Size(u)/2), 1<<20)
+}
+
+// makeRoomToStart frees the reserve and the parts of whole states if the disk is full. It needs the directory's lock.
+func (d *Disk) makeRoomToStart() error {
+	u, err := d.Usage()
+	if err != nil || !d.reserve().Needed(u) {
+		return nil // if the free space is unknown, the start's own writes will tell
+	}
+	freed, err := d.reserve().Free()
+	if freed {
+		d.Log.Warn("the disk is full, so this host has freed its reserve to start: consume, purge, or add space",
+			event.Is("reserve-used"), zap.Uint64("free_bytes", u.Free))
+	}
+	return errors.Join(err, d.SnapshotFiles().RemoveAllParts())
+}
+
+// KeepReserve makes the reserve as soon as the disk has room for it.
+func (d *Disk) KeepReserve(ctx context.Context) {
+	var warning task.Occasionally
+	for ; ctx.Err() == nil && !d.opts.NoReserve; task.Pause(ctx, time.Second) {
+		u, err := d.Usage()
+		if err != nil || u.Free >= roomyBytes && d.Tasks.Uptime() < reserveDelay {
+			continue
+		}
+		made, err := d.reserve().Make(u, d.opts.LowSpaceBytes)
+		if made {
+			return
+		}
+		if err != nil && warning.Due() {
+			d.Log.Warn("this host has no reserve, and may not start if its disk fills up", zap.Error(err))
+		}
+	}
+}
+
+// ExplainFullDisk adds the remedy to the error of a start that found no room.
+func ExplainFullDisk(err error, dir string) error {
+	if !datadir.SaysDiskFull(err) {
+		return err
+	}
+	if u, _ := diskspace.Stat(dir); u.LacksInodes() {
+		return fmt.Errorf("%w: %s", err, lackOfInodes(u))
+	}
+	return fmt.Errorf("%w: the disk is full and no reserve is left: free or add %d MiB, and delete nothing in the "+
+		"data directory", err, FullReserveBytes>>20)
+}
+
+func lackOfInodes(u diskspace.Usage) string {
+	return fmt.Sprintf("the disk has only %d of %d inodes free: grow its file system, or delete files outside the "+
+		"data directory", u.FreeInodes, u.Inodes)
+}
+
+// CheckInodes returns an error if a new replica must wait. The engine panics if it cannot make a replica's directory.
+func (d *Disk) CheckInodes() error {
+	if u, _ := d.Usage(); u.LacksInodes() {
+		return errors.New(lackOfInodes(u))
+	}
+	return nil
+}
+
+func (d *Disk) SnapshotFiles() datadir.SnapshotFiles {
+	return datadir.SnapshotFiles(filepath.Join(d.DataDir, datadir.RaftDir))
+}
+
+// onSpace is called by the log when the free space crosses the line.
+func (d *Disk) onSpace(r wal.SpaceReport) {
+	if was := d.low.Swap(r.Low); was != r.Low {
+		text := "the disk has room again"
+		if r.Low {
+			text = "the disk is nearly full: publishes into the queues of this host are refused"
+		}
+		d.Log.Warn(text, event.Is("disk"), zap.Bool("low", r.Low), zap.Uint64("free_bytes", r.FreeBytes))
+	}
+}
+
+// LogBound returns the bound for the present size of the disk, which may have grown since the start.
+func (d *Disk) LogBound() LogBound {
+	u, _ := d.Usage() // the size is 0 after an error
+	return NewLogBound(d.opts.MaxLogBytes, u.Total)
+}

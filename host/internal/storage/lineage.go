@@ -1,0 +1,119 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/lineage"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/wal"
+)
+
+// A host whose data directory is an older copy refuses to run (host/DESIGN.md#identity). The host gives up no
+// replica by itself, because the newer directory may still exist, and may hold the only copy of some messages.
+
+const (
+	// lineageInterval is how often the points of the other hosts are saved while they move.
+	lineageInterval = 5 * time.Second
+)
+
+// Lineage implements peer.Lineage.
+type Lineage struct {
+	*env.Env
+	*lineage.Store
+	Gate *lineage.StartGate
+}
+
+// Answered judges first, so that the door opens only behind a verdict.
+func (a *Lineage) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
+	a.Compare(hostID, seen)
+	a.Gate.Compared(hostID, asked)
+}
+
+func openLineage(s *env.Env, incarnation uint64, status *fleetview.Status) (*Lineage, error) {
+	path := filepath.Join(s.DataDir, datadir.LineageFile)
+	content, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the lineage: %w", err)
+	}
+	book, err := lineage.Open(content, lineage.Options{
+		Incarnation: incarnation,
+		Write:       func(b []byte) error { return datadir.ReplaceFile(path, b) },
+		Registered:  status.Ready,
+		OnOutdated:  func(why string) { status.Refuse(outdatedError(s, why)) },
+	})
+	if err != nil {
+		s.Log.Warn("the lineage is damaged, and is not used", zap.String("path", path), zap.Error(err))
+	}
+	return &Lineage{s, book, lineage.NewStartGate(s.Silence)}, nil
+}
+
+func outdatedError(e *env.Env, why string) error {
+	return code.New(code.HostRefused, "data directory %s of host %d is outdated, and may have forgotten votes (%s): "+
+		"if a copy of it runs as host %d, leave this process stopped; otherwise put the newest directory back, "+
+		"or have the replicas rebuilt by RB-18 of the runbook", e.DataDir, e.HostID, why, e.HostID)
+}
+
+// beginRun judges the directory by the hellos of the start, and records the run. No replica may start before.
+func (a *Lineage) beginRun(l *wal.Log) error {
+	if l == nil { // The logs for comparison do not number their writes.
+		return nil
+	}
+	why, err := a.Begin(l.LastBatch, time.Now())
+	if why != "" {
+		return errors.Join(outdatedError(a.Env, why), err)
+	}
+	return err
+}
+
+// Run saves the lineage until ctx ends. Close saves it once more.
+func (a *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.Peers) {
+	var warning task.Occasionally
+	ticker := time.NewTicker(lineageInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-a.News():
+		}
+		a.Forget(cache.Catalog().RemovedHost)
+		if err := a.Save(); err != nil && warning.Due() {
+			a.Log.Warn("the lineage is not saved", zap.Error(err))
+		}
+		if a.Outdated() != "" {
+			TellRefusal(peers, outdatedError(a.Env, a.Outdated()))
+			return
+		}
+	}
+}
+
+// close does not fail a stop: a lost point only means that an older copy may go unnoticed here.
+func (a *Lineage) close() {
+	if err := a.Save(); err != nil {
+		a.Log.Warn("the lineage is not saved", zap.Error(err))
+	}
+}
+
+// TellRefusal lets the other hosts show an operator why this host is silent, if err is a refusal.
+func TellRefusal(peers *peer.Peers, err error) {
+	if e := code.Of(err); e != nil && e.Code == code.HostRefused && peers != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), fleetview.HelloTimeout)
+		defer cancel()
+		peers.TellRefusal(ctx, e.Text)
+	}
+}

@@ -1,0 +1,271 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/bootstrap"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/wal"
+)
+
+// One Raft log holds the votes of all replicas of a host. If the log is damaged or gone, the host gives all of them up
+// and begins an empty log, and the fleet rebuilds them under new ids. The host refuses to run instead, and changes
+// nothing, if the other replicas of a shard could not rebuild it.
+
+const (
+	// keepDamagedLog is how long a damaged log is kept for a bug report, unless the disk is nearly full.
+	keepDamagedLog = 7 * 24 * time.Hour
+)
+
+var errLogMissing = errors.New("it has no segment")
+
+// logRecovery decides at a start whether the host keeps its Raft log. It asks the other hosts.
+type logRecovery struct {
+	*Storage
+	engine *engine.Engine
+	peers  *peer.Peers
+	joiner *bootstrap.Joiner
+}
+
+// OpenEngine opens the engine on a Raft log that is sound, or on an empty log if the other hosts can rebuild all
+// replicas. It adds the hooks that concern the disk.
+func (s *Storage) OpenEngine(e *engine.Engine, hooks engine.Hooks, peers *peer.Peers, joiner *bootstrap.Joiner) error {
+	hooks.SegmentBytes, hooks.OnSpace, hooks.OnDamage = s.Disk.LogBound().SegmentBytes(), s.Disk.onSpace, s.suspectLog
+	hooks.DiskFailed = s.crash.DiskFailed
+	r := logRecovery{Storage: s, engine: e, peers: peers, joiner: joiner}
+	return r.open(hooks)
+}
+
+func (r *logRecovery) open(hooks engine.Hooks) error {
+	if err := r.engine.CheckFlagFiles(r.Journal.Empty()); err != nil {
+		return err
+	}
+	if cmp.Or(r.opts.LogKind, wal.KindOwn) != wal.KindOwn {
+		return r.engine.Open(hooks)
+	}
+	err := r.checkLog()
+	if err == nil {
+		err = r.engine.Open(hooks)
+	}
+	if errors.Is(err, errLogMissing) || errors.Is(err, wal.ErrCorrupt) {
+		if err = r.giveUpLog(err); err == nil {
+			err = r.engine.Open(hooks)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	err = os.Remove(filepath.Join(r.DataDir, datadir.SuspectFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return r.Lineage.beginRun(r.engine.RaftLog())
+}
+
+// checkLog finds what opening the log does not: that there is none, or that a record in an older segment is damaged.
+func (s *Storage) checkLog() error {
+	found, err := wal.Exists(s.logDir())
+	if err != nil {
+		return err
+	}
+	if !found {
+		return errLogMissing
+	}
+	if suspect, err := datadir.Exists(filepath.Join(s.DataDir, datadir.SuspectFile)); err != nil || !suspect {
+		return err
+	}
+	report, err := wal.Verify(s.logDir())
+	if err != nil || len(report.Problems) == 0 {
+		return err
+	}
+	p := report.Problems[0]
+	return &wal.CorruptionError{
+		Path: p.Path, Offset: p.Offset, ShardID: p.ShardID, ReplicaID: p.ReplicaID, Reason: p.Reason,
+	}
+}
+
+// suspectLog ends a host whose running log has met damage, unless the engine's panic is faster. The error is no
+// refusal, so a supervisor starts the host again.
+func (s *Storage) suspectLog(damage error) {
+	s.suspectOnce.Do(func() {
+		err := datadir.ReplaceFile(filepath.Join(s.DataDir, datadir.SuspectFile), nil)
+		err = fmt.Errorf("%w: start the host again, which then checks its Raft log", errors.Join(damage, err))
+		s.status.End(err, "the Raft log is damaged, this host stops", event.Is("log-failed"))
+	})
+}
+
+// giveUpLog makes way for an empty log. The losses are durable first, so a crash at any step starts no replica empty.
+func (r *logRecovery) giveUpLog(cause error) error {
+	used := len(r.Journal.Begun()) > 0
+	if err := r.mayGiveUpLog(cause, used); err != nil {
+		return err
+	}
+	if used { // An empty log outdates every other process of this host.
+		if err := r.joiner.AwaitAlone(r.Tasks.Context()); err != nil {
+			return err
+		}
+	}
+	if err := r.Journal.LoseAll(); err != nil {
+		return err
+	}
+	if err := r.Lineage.Renew(time.Now()); err != nil {
+		return err
+	}
+	aside, err := wal.SetAside(r.logDir(), time.Now())
+	if err == nil && (used || aside != "") {
+		r.Log.Error("the Raft log is damaged or gone: every replica of this host is lost, "+
+			"and is rebuilt from the others", event.Is("log-lost"), zap.String("kept", aside), zap.Error(cause))
+	}
+	return err
+}
+
+// mayGiveUpLog returns the refusal with which the host leaves its log as it is.
+func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
+	refuse := func(format string, args ...any) error {
+		return code.New(code.HostRefused, "the Raft log in %s is not usable (%v), and %s", r.logDir(), cause,
+			fmt.Sprintf(format, args...))
+	}
+	if c, ok := errors.AsType[*wal.CorruptionError](cause); ok {
+		if cause = c; c.Foreign {
+			return refuse("may be sound: put this host's own log there, or start the version that wrote it")
+		}
+	}
+	// Without a store, or on a witness, nothing is left that a refusal could save.
+	hasStore, err := r.hasStates()
+	if err != nil {
+		return err
+	}
+	// An outdated store may hold shards that have left this host, whose next replica here would find that state.
+	if why := r.Lineage.OutdatedWithoutLog(); why != "" && hasStore {
+		return outdatedError(r.Env, why+"; its folder "+datadir.StoreDir+" is still there")
+	}
+	if shard, ok := r.irreplaceable(); ok && used && (hasStore || len(r.Cache.Others()) == 0) {
+		return refuse("no other hosts can rebuild shard %d: put the log back if it was moved; otherwise save the "+
+			"messages by RB-19 of the runbook", shard)
+	}
+	if shard, ok := r.unbacked(); ok && hasStore { // no refusal: a later start may succeed
+		return fmt.Errorf("the Raft log in %s is not usable (%v), and may have the only copy of new messages, because no "+
+			"other full host of shard %d answers: start that host, or see RB-19 of the runbook", r.logDir(), cause,
+			shard)
+	}
+	return nil
+}
+
+// mayGiveUpStore refuses a start without a store while a partition needs this host's replica, because the folder may
+// only be moved or not mounted. The operator of a fleet gives the replicas up by moving the log away too.
+func (s *Storage) mayGiveUpStore(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("look for the store: %w", err)
+	}
+	hasFiles := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() })
+	shard, needed := s.irreplaceable()
+	if hasFiles || !needed || shard == catalog.ShardID {
+		return nil
+	}
+	hasLog, err := wal.Exists(s.logDir())
+	if err != nil || !hasLog && len(s.Cache.Others()) > 0 {
+		return err
+	}
+	return code.New(code.HostRefused, "the store in %s is missing, and no other hosts can rebuild shard %d: put the "+
+		"store back if it was moved or is not mounted; otherwise see RB-19 of the runbook", dir, shard)
+}
+
+// unbacked returns a shard of this host whose other full voters are all on hosts that do not answer.
+func (r *logRecovery) unbacked() (shard uint64, found bool) {
+	answers := make(map[uint64]bool)
+	backs := func(other catalog.Replica) bool {
+		if other.HostID == r.HostID || !fleetview.IsFullVoter(other) {
+			return false
+		}
+		if _, asked := answers[other.HostID]; !asked {
+			ctx, cancel := context.WithTimeout(r.Tasks.Context(), fleetview.HelloTimeout)
+			defer cancel()
+			address, _ := r.Cache.Book().PeerAddress(other.HostID)
+			_, err := r.peers.HelloAt(ctx, other.HostID, address)
+			answers[other.HostID] = err == nil
+		}
+		return answers[other.HostID]
+	}
+	for _, key := range r.Journal.Begun() {
+		if p, ok := r.Cache.Placement(key.Shard); ok && !p.Deleted && !slices.ContainsFunc(p.Replicas, backs) {
+			shard, found = max(shard, key.Shard), true
+		}
+	}
+	return shard, found
+}
+
+func (s *Storage) hasStates() (bool, error) {
+	if s.Store == nil {
+		return false, nil
+	}
+	shards, err := s.Store.Shards()
+	return len(shards) > 0, err
+}
+
+// irreplaceable returns a shard that could not go on without this host's replica, as the catalog was last seen.
+func (s *Storage) irreplaceable() (shard uint64, found bool) {
+	for _, key := range s.Journal.Begun() {
+		if p, ok := s.Cache.Placement(key.Shard); ok && !p.Deleted && needs(p, queue.ReplicaID(key.Replica)) {
+			shard, found = max(shard, key.Shard), true // a queue's shard rather than the catalog
+		}
+	}
+	return shard, found
+}
+
+// needs says whether the other replicas of a shard lack a majority or a full voter.
+func needs(p catalog.Placement, id queue.ReplicaID) bool {
+	if own, ok := p.Replica(id); !ok || own.State.Gone() {
+		return false
+	}
+	seats := p.Seats()
+	others := slices.DeleteFunc(p.Seats(), func(r catalog.Replica) bool { return r.ID == id || r.State.Gone() })
+	return len(others) <= len(seats)/2 || !slices.ContainsFunc(others, fleetview.IsFullVoter)
+}
+
+// FreeDamagedLogs removes the logs that were set aside, in their time.
+func (s *Storage) FreeDamagedLogs(ctx context.Context) {
+	var warning task.Occasionally
+	asides, err := wal.Asides(s.logDir()) // Only a start makes more.
+	for ; err == nil && len(asides) > 0 && ctx.Err() == nil; task.Pause(ctx, s.ReconcileInterval) {
+		for dir, since := range asides {
+			if time.Since(since) < keepDamagedLog && !s.Disk.IsLow() || s.awaitsRebuild() {
+				continue
+			}
+			if err := os.RemoveAll(dir); err == nil {
+				s.Log.Info("a damaged Raft log is removed", zap.String("dir", dir))
+				delete(asides, dir)
+			} else if warning.Due() {
+				s.Log.Warn("a damaged Raft log is not removed", zap.Error(err))
+			}
+		}
+	}
+}
+
+// awaitsRebuild says whether a lost replica of this host may still be in its shard. The old log may then hold the only
+// copy of some entries.
+func (s *Storage) awaitsRebuild() bool {
+	return !s.status.Ready() || slices.ContainsFunc(s.Cache.OwnPlacements(), func(p catalog.Placement) bool {
+		r, _ := p.OnHost(s.HostID)
+		key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
+		return r.State != catalog.ReplicaRemoved && s.Journal.Get(key).Lost
+	})
+}

@@ -1,0 +1,131 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"unicode"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/queue"
+)
+
+// Verdicts are the standings of this host's own replicas, and the folder that keeps them over a restart.
+type Verdicts struct {
+	dir *quarantineDir
+
+	mu  sync.Mutex
+	own map[datadir.ReplicaKey]Standing
+}
+
+func newVerdicts(dataDir string) *Verdicts {
+	return &Verdicts{dir: newQuarantineDir(dataDir), own: map[datadir.ReplicaKey]Standing{}}
+}
+
+// load reads the stored standings, before any replica starts.
+func (v *Verdicts) load(log *zap.Logger) error {
+	keys, err := v.dir.replicas()
+	for _, key := range keys {
+		err = errors.Join(err, v.dir.remove(key, evidenceFile+".next"), v.dir.remove(key, markFile+".next"))
+		s := v.dir.mark(key)
+		v.Set(key, s)
+		if s.Quarantined {
+			LogQuarantine(log, key, s)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("read which replicas are quarantined: %w: give this host access to %s", err, v.dir.path)
+	}
+	return nil
+}
+
+func (v *Verdicts) Get(key datadir.ReplicaKey) Standing {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.own[key]
+}
+
+func (v *Verdicts) Set(key datadir.ReplicaKey, s Standing) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if s == (Standing{}) {
+		delete(v.own, key)
+	} else {
+		v.own[key] = s
+	}
+}
+
+func LogQuarantine(log *zap.Logger, key datadir.ReplicaKey, s Standing) {
+	log.Error("a replica is quarantined, and serves nothing until it is healed", event.Is("replica-quarantined"),
+		zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Uint64("index", s.Index),
+		zap.String("reason", s.Reason))
+}
+
+// Standing is the verdict on one full replica (host/DESIGN.md#quarantine-and-dispute). The zero value is a sound replica.
+type Standing struct {
+	// Quarantined says that the replica is wrong, and Heal that the replica is healed unasked.
+	Quarantined, Heal bool
+	// Disputed says that the replica differs from another replica, and that nobody knows which is right.
+	Disputed bool
+	// Unproven says that the replica has fetched its state or has keys in a repaired block, and that no round has
+	// agreed since.
+	Unproven bool
+	// Serving is the side of the dispute that is to serve.
+	Serving queue.ReplicaID
+	// Index is the log index of the verdict, or of the fetched state.
+	Index uint64
+	// Reason explains a quarantine in one printable line of at most 512 bytes.
+	Reason string
+}
+
+func CleanReason(reason string) string {
+	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, reason)
+}
+
+// maxReasonBytes bounds the reason of a Standing.
+const maxReasonBytes = 512
+
+// All returns a copy of the standings that are not zero.
+func (v *Verdicts) All() map[datadir.ReplicaKey]Standing {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return maps.Clone(v.own)
+}
+
+// SaveMark writes a replica's present standing to its mark file, durably.
+func (v *Verdicts) SaveMark(key datadir.ReplicaKey) error { return v.dir.saveMark(key, v.Get(key)) }
+
+// RemoveMark removes a replica's mark file, durably. The standing in memory stays.
+func (v *Verdicts) RemoveMark(key datadir.ReplicaKey) error { return v.dir.remove(key, markFile) }
+
+// SaveEvidence replaces a replica's evidence, and removes the oldest evidence of others if the folder needs the room.
+func (v *Verdicts) SaveEvidence(key datadir.ReplicaKey, data []byte) error {
+	return v.dir.saveEvidence(key, data)
+}
+
+// Evidence returns a shard's newest evidence, or nil.
+func (v *Verdicts) Evidence(shard uint64) ([]byte, error) { return v.dir.evidence(shard) }
+
+// RemoveEvidence removes a replica's evidence, durably.
+func (v *Verdicts) RemoveEvidence(key datadir.ReplicaKey) error {
+	return v.dir.remove(key, evidenceFile)
+}
+
+// Stored lists the replicas that have a mark or evidence on disk.
+func (v *Verdicts) Stored() ([]datadir.ReplicaKey, error) { return v.dir.replicas() }
+
+// ReadStanding returns the standing that a data directory has stored for a replica. It takes no lock.
+func ReadStanding(dataDir string, key datadir.ReplicaKey) Standing {
+	return newQuarantineDir(dataDir).mark(key)
+}

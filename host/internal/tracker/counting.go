@@ -1,0 +1,77 @@
+package tracker
+
+import (
+	"slices"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/queue"
+)
+
+// A shard with a witness may commit an entry that only one disk has, so its leader counts the copies by the followers'
+// reports. In a shard of full replicas every quorum holds two. A shard may get its witness late: the followers then
+// begin to report when the witness is planned, and the leader begins to count when the engine has added it.
+
+// needsReports says whether the followers of a shard must report their disks. Those of a shard that began with one
+// replica always do.
+func needsReports(p catalog.Placement) bool {
+	return p.BornSingle() || slices.ContainsFunc(p.Replicas, isPlacedWitness)
+}
+
+func isPlacedWitness(r catalog.Replica) bool {
+	return r.Birth == catalog.BirthWitness && r.State <= catalog.ReplicaLost
+}
+
+// countsByReports says whether a shard's commits may leave the bodies on one disk. A replica that the engine knows and
+// this host's catalog does not know yet may be a witness.
+func (c *Tracker) countsByReports(p catalog.Placement) bool {
+	met := func(id queue.ReplicaID) bool {
+		_, ok := c.engine.HostOf(p.Shard, id)
+		return ok
+	}
+	return p.BornSingle() || slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
+		return isPlacedWitness(r) && (r.Member || r.ID <= 3 || met(r.ID)) // A first witness is the third replica.
+	}) || met(queue.ReplicaID(len(p.Replicas)+1))
+}
+
+// lackingReports returns this host's running replica of a shard, if that replica must report its disk and does not yet.
+func (c *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
+	if run, runs := c.engine.Replica(p.Shard); runs && !reporting.Of(run).hasWitness.Load() && needsReports(p) {
+		return run
+	}
+	return nil
+}
+
+// StartReports lets a running replica report its disk, once its shard is to get a witness. The replica goes on until it
+// stops, because a leader with an older catalog may still count.
+func (c *Tracker) StartReports(p catalog.Placement) {
+	if run := c.lackingReports(p); run != nil {
+		reporting.Of(run).hasWitness.Store(true)
+		c.ReportOwn(run)
+	}
+}
+
+// CountCopies makes the leader count only sound replicas as data copies.
+func (c *Tracker) CountCopies(run *engine.Replica) {
+	r, all := reporting.Of(run), c.standings.Of(run.Shard)
+	if counting := all.AnyQuarantined(); r.counting.Swap(counting) != counting && !r.hasWitness.Load() {
+		if counting {
+			c.Expect(run.Shard, len(c.standings.SoundReplicas(run.Shard))-1) // first reports are on the way
+			c.ReportOwn(run)
+		} else {
+			c.Forget(run.Shard)
+		}
+	}
+	_, leader, _, _ := c.roster.Leader(run.Shard)
+	if noCopy := all.Of(run.ID).Quarantined && c.peers.IgnoresStandings(leader); r.noCopy.Swap(noCopy) != noCopy {
+		c.ReportOwn(run)
+	}
+}
+
+// LacksReports reports whether this host's running replica of a shard must report its disk, and does not yet.
+func (c *Tracker) LacksReports(p catalog.Placement) bool { return c.lackingReports(p) != nil }
+
+// OnStart decides whether a replica that is about to start reports its disk.
+func (c *Tracker) OnStart(p catalog.Placement, run *engine.Replica) {
+	reporting.Of(run).hasWitness.Store(needsReports(p))
+}

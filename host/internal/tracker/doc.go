@@ -1,0 +1,10 @@
+// Package tracker tracks which full replicas have an entry on disk, so that a publish is acknowledged only with two
+// copies.
+//
+// Raft's commit is not enough for that. In a shard of two full replicas and a witness, the leader and the witness are a
+// quorum, and the witness stores no message bodies. So each full follower reports its durable index to the leader's
+// host, by the peer API and piggybacked on its Raft responses. The [Tracker] on the leader's host turns these reports
+// into an in-sync set, like Kafka's ISR. Publishes wait for it, and so do the entries that go to the witness.
+//
+// The package sends no Raft message of its own. A Tracker is safe for concurrent use.
+package tracker

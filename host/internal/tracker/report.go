@@ -1,0 +1,79 @@
+package tracker
+
+import (
+	"sync/atomic"
+
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+)
+
+// reporting holds, in each replica, whether and how that replica reports its disk.
+var reporting = engine.NewSlot[reportState]()
+
+type reportState struct {
+	// hasWitness is set if the shard has had a witness at any time since the replica started.
+	hasWitness atomic.Bool
+	// counting is set while the shard has a quarantined replica. Copies are then reported even without a witness.
+	counting atomic.Bool
+	// noCopy makes a quarantined replica report an empty disk, because its leader is too old to know quarantines.
+	noCopy atomic.Bool
+	// piggybackLeader is the last leader whose messages have shown that it reads the piggyback.
+	piggybackLeader atomic.Uint64
+}
+
+// ReportOwn tells the leader's host what this host's full replica has on disk. It is called by the log's and the apply
+// goroutines and does not block.
+func (c *Tracker) ReportOwn(run *engine.Replica) {
+	if !ReportsCopies(run) {
+		return
+	}
+	leader, _ := c.engine.OwnLeader(run.Shard)
+	c.ReportOwnTo(run, leader)
+}
+
+// ReportOwnTo is reportOwn for a leader that the engine has told of and does not know itself yet.
+func (c *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
+	if !ReportsCopies(run) || leader == 0 || leader == run.ID {
+		return
+	}
+	if host, ok := c.roster.HostOf(run.Shard, leader); ok && host != c.HostID {
+		c.peers.ReportCopy(host, copyReport(run), readsPiggyback(run, leader))
+	}
+}
+
+// ReportsFor returns the reports of this host's replicas in the shards that another host leads.
+func (c *Tracker) ReportsFor(hostID uint64) []peer.CopyReport {
+	var out []peer.CopyReport
+	for run := range c.engine.Replicas() {
+		if !ReportsCopies(run) {
+			continue
+		}
+		leader, _ := c.engine.OwnLeader(run.Shard)
+		if host, ok := c.roster.HostOf(run.Shard, leader); ok && leader != 0 && leader != run.ID && host == hostID {
+			out = append(out, copyReport(run))
+		}
+	}
+	return out
+}
+
+// ReportsCopies says whether a leader elsewhere needs to know of this replica's disk.
+func ReportsCopies(run *engine.Replica) bool {
+	r := reporting.Of(run)
+	return !run.Witness && (r.hasWitness.Load() || r.counting.Load())
+}
+
+// copyReport says how far the replica is. While a state that came whole is not installed yet, the log's word does not
+// count: what it covers is not on this disk.
+func copyReport(r *engine.Replica) peer.CopyReport {
+	if reporting.Of(r).noCopy.Load() {
+		return peer.CopyReport{Shard: r.Shard, Replica: uint64(r.ID)}
+	}
+	out := peer.CopyReport{Shard: r.Shard, Replica: uint64(r.ID), Applied: r.Applied()}
+	out.Durable, out.Term = r.LastEntry()
+	// A snapshot may end in changes of members, which the state machine does not count as applied.
+	if max(out.Applied, r.Recovered()) < r.Received() {
+		out.Durable, out.Term = 0, 0
+	}
+	return out
+}

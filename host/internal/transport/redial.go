@@ -1,0 +1,101 @@
+package transport
+
+import (
+	"context"
+	"time"
+
+	"github.com/VictoriaMetrics/metrics"
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
+)
+
+// The pause after a failure doubles from redialFirst to redialLongest. It begins anew after a connection that has
+// lasted for redialLongest, so a host that accepts connections and then ends them is not called more often.
+const (
+	redialFirst   = 20 * time.Millisecond
+	redialLongest = time.Second
+)
+
+// The engine's series of failures, which it cannot count itself behind a redialing transport.
+const (
+	failedConnections = "dragonboat_transport_failed_message_connection_attempt_total"
+	failedMessages    = "dragonboat_transport_message_send_failure_total"
+)
+
+// redialing keeps the failures of connections for messages from the engine, and connects again by itself.
+//
+// A failure would open the engine's circuit breaker, which drops all messages to that host for up to 1.5 s, also after
+// the host is back. Each of the connections to the host can open the breaker anew. The engine loses nothing by not
+// knowing: it reports a failed connection to Raft under the sender's own id, which has no effect on the follower.
+type redialing struct {
+	raftio.ITransport
+	ctx     context.Context
+	process func(target string) uint64 // which process is at an address; 0: not known
+	now     func() time.Time
+	log     *zap.Logger
+}
+
+// GetConnection implements raftio.ITransport. The first batch connects.
+func (t *redialing) GetConnection(_ context.Context, target string) (raftio.IConnection, error) {
+	return &redialingConn{t: t, target: target}, nil
+}
+
+// redialingConn is one such connection. Not safe for concurrent use.
+type redialingConn struct {
+	t      *redialing
+	target string
+	under  raftio.IConnection // nil: there is none
+
+	process uint64        // at the last attempt to connect
+	since   time.Time     // of under, or else of the pause
+	pause   time.Duration // after the last failure
+}
+
+// Close implements raftio.IConnection.
+func (c *redialingConn) Close() {
+	if c.under != nil {
+		c.under.Close()
+		c.under = nil
+	}
+}
+
+// SendMessageBatch implements raftio.IConnection. It drops what cannot be sent, and Raft sends that again.
+func (c *redialingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
+	if c.under == nil && !c.connect() {
+		metrics.GetOrCreateCounter(failedMessages).Add(len(batch.Requests))
+		return nil
+	}
+	if err := c.under.SendMessageBatch(batch); err != nil {
+		metrics.GetOrCreateCounter(failedMessages).Add(len(batch.Requests))
+		if c.t.now().Sub(c.since) >= redialLongest {
+			c.pause = 0
+		}
+		c.Close()
+		c.fail(err)
+	}
+	return nil
+}
+
+// connect tries once, unless the pause lasts. A new process at the target ends the pause.
+func (c *redialingConn) connect() bool {
+	if process := c.t.process(c.target); process != c.process {
+		c.process, c.pause = process, 0
+	}
+	if c.t.now().Sub(c.since) < c.pause {
+		return false
+	}
+	under, err := c.t.ITransport.GetConnection(c.t.ctx, c.target)
+	if err != nil {
+		c.fail(err)
+		return false
+	}
+	c.under, c.since = under, c.t.now()
+	return true
+}
+
+func (c *redialingConn) fail(err error) {
+	c.since, c.pause = c.t.now(), min(max(2*c.pause, redialFirst), redialLongest)
+	metrics.GetOrCreateCounter(failedConnections).Inc()
+	c.t.log.Debug("connection failed", zap.String("address", c.target), zap.Error(err))
+}

@@ -1,0 +1,62 @@
+package transport
+
+import (
+	"slices"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/catalog"
+)
+
+// A rebuild takes a full replica out of a shard of two full replicas and a witness. If that replica came to lead, it
+// could commit its own removal with the witness alone, and would then stop. The witness would be ahead of the only full
+// replica that is left, and would refuse it every vote. So the replica gets its removal only once that is committed.
+
+// withoutEarlyRemovals returns the messages that may leave. Raft sends the entries of a dropped Replicate again.
+func (t *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Message {
+	if !slices.ContainsFunc(messages, removesReceiver) {
+		return messages
+	}
+	return slices.DeleteFunc(slices.Clone(messages), func(m raftpb.Message) bool {
+		p, _ := t.roster.Placement(m.ShardID)
+		if !removesReceiver(m) || !isQuorumWithWitness(p, m.To) {
+			return false
+		}
+		t.tracker.DropReplica(m.ShardID, m.To) // Or the witness would wait until the replica has the entry.
+		return true
+	})
+}
+
+// removesReceiver says whether a message carries a removal of its receiver that is not committed. A Propose does so if
+// the receiver has become the leader since the sender decided on the removal.
+func removesReceiver(m raftpb.Message) bool {
+	for i := range m.Entries {
+		e := &m.Entries[i]
+		if e.Type != raftpb.ConfigChangeEntry || m.Type == raftpb.Replicate && e.Index <= m.Commit {
+			continue
+		}
+		var c raftpb.ConfigChange
+		if c.Unmarshal(e.Cmd) == nil && c.Type == raftpb.RemoveNode && c.ReplicaID == m.To {
+			return true
+		}
+	}
+	return false
+}
+
+// isQuorumWithWitness says whether a replica is one of two full voters beside a witness, with no further voter.
+// A lost voter counts toward the quorum until it is removed, so a commit then needs all the others.
+func isQuorumWithWitness(p catalog.Placement, replica uint64) bool {
+	full, witnesses, among := 0, 0, false
+	for _, r := range p.Seats() {
+		switch {
+		case r.Birth == catalog.BirthNonVoting && !r.Member:
+		case r.State == catalog.ReplicaLost:
+			return false
+		case r.Birth == catalog.BirthWitness: // The catalog hears late that it votes.
+			witnesses++
+		default:
+			full, among = full+1, among || uint64(r.ID) == replica
+		}
+	}
+	return among && full == 2 && witnesses == 1
+}

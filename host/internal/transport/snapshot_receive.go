@@ -1,0 +1,171 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/storage"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/waitlock"
+	"github.com/tierq/tierq/queue"
+)
+
+// streamSilence is the time without a chunk after which a stream counts as broken.
+const streamSilence = time.Minute
+
+// SnapshotReceiver gives the engine only those chunks of whole states that the disk has room for. The engine ends the
+// process if it cannot write a chunk.
+type SnapshotReceiver struct {
+	*env.Env
+	disk   *storage.Disk
+	peers  *peer.Peers
+	roster *fleetview.Roster
+
+	OnChunk func(shard uint64) // ends the shard's fetch
+
+	streams sync.Map // shard → *inboundState
+}
+
+// inboundStream is the newest stream of one shard.
+type inboundStream struct {
+	mu            waitlock.Mutex // held while the engine writes a chunk, or starts the replica
+	id            streamID       // zero: no stream is open
+	size, written uint64
+	chunkAt       time.Time
+	forgotten     bool // it is no longer in stateReceiver.streams
+	warning       task.Occasionally
+}
+
+type streamID struct{ from, to, index uint64 }
+
+// Chunks stands before the engine's handler. A refused chunk ends the sender's connection.
+func (r *SnapshotReceiver) Chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
+	return func(chunk raftpb.Chunk) bool {
+		s := r.lock(chunk.ShardID)
+		defer s.mu.Unlock()
+		if r.roster.Catalog().Forgotten(chunk.ShardID) { // the engine would panic without the replica's folder
+			return false
+		}
+		id := streamID{chunk.From, chunk.ReplicaID, chunk.Index}
+		if chunk.ChunkId == 0 {
+			r.endLocked(chunk.ShardID, s)
+			s.id, s.size, s.written = id, r.sizeOf(&chunk), 0
+		}
+		if s.id != id {
+			return false
+		}
+		s.chunkAt = time.Now()
+		r.OnChunk(chunk.ShardID)
+		taken, err := r.writeLocked(s, chunk, next)
+		if err != nil && s.warning.Due() {
+			r.Log.Warn("a whole state is refused for lack of room, and its replica waits",
+				event.Is("no-room"), zap.Uint64("shard", chunk.ShardID), zap.Error(err))
+		}
+		if !taken || chunk.IsLastChunk() {
+			r.endLocked(chunk.ShardID, s)
+		}
+		return taken
+	}
+}
+
+func (r *SnapshotReceiver) lock(shard uint64) *inboundStream {
+	for {
+		v, _ := r.streams.LoadOrStore(shard, &inboundStream{})
+		s := v.(*inboundStream)
+		if s.mu.Lock(); !s.forgotten {
+			return s
+		}
+		s.mu.Unlock()
+	}
+}
+
+// sizeOf estimates a stream's size from its first chunk. An older sender announces none, but reports what it stores.
+func (r *SnapshotReceiver) sizeOf(first *raftpb.Chunk) uint64 {
+	if size := max(first.FileSize, first.FileInfo.FileSize); size > 0 {
+		return size
+	}
+	sender, _ := r.roster.HostOf(first.ShardID, queue.ReplicaID(first.From))
+	report, _ := r.peers.Reported(sender, first.ShardID)
+	return report.StoredBytes
+}
+
+// writeLocked hands a chunk to the engine. An error is a lack of room.
+func (r *SnapshotReceiver) writeLocked(s *inboundStream, c raftpb.Chunk, next raftio.ChunkHandler) (taken bool, err error) {
+	after := s.written + uint64(len(c.Data))
+	if c.ShardID != catalog.ShardID { // a host needs the catalog even to free its disk
+		if err := r.disk.Receive(c.ShardID, max(s.size, after), s.written); err != nil {
+			return false, err
+		}
+	}
+	s.written = after
+	defer func() {
+		// Another program may have taken the room. The engine's handler releases its locks as it panics.
+		if failure := recover(); failure != nil {
+			if !datadir.SaysDiskFull(failure) {
+				panic(failure)
+			}
+			err = fmt.Errorf("the disk filled up after %d MiB: add space, or move the replica", after>>20)
+		}
+	}()
+	return next(c), nil
+}
+
+// endLocked frees the promise and the part of a stream, if one is open.
+func (r *SnapshotReceiver) endLocked(shard uint64, s *inboundStream) {
+	if s.id == (streamID{}) {
+		return
+	}
+	s.id = streamID{}
+	r.disk.EndReceive(shard)
+	if err := r.disk.SnapshotFiles().RemoveParts(shard); err != nil {
+		r.Log.Warn("a part of a whole state is not removed", zap.Uint64("shard", shard), zap.Error(err))
+	}
+}
+
+// dropLocked ends a stream and forgets it.
+func (r *SnapshotReceiver) dropLocked(shard uint64, s *inboundStream) {
+	r.endLocked(shard, s)
+	s.forgotten = true
+	r.streams.CompareAndDelete(shard, s)
+}
+
+// Run ends the streams whose senders are gone.
+func (r *SnapshotReceiver) Run(ctx context.Context) {
+	for ; ctx.Err() == nil; task.Pause(ctx, streamSilence/4) {
+		r.streams.Range(func(shard, v any) bool {
+			s := v.(*inboundStream)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if time.Since(s.chunkAt) >= streamSilence {
+				r.dropLocked(shard.(uint64), s)
+			}
+			return true
+		})
+	}
+}
+
+// Abort ends the shard's stream, if one is open, and keeps all chunks of the shard from the engine until unlock.
+func (r *SnapshotReceiver) Abort(shard uint64) (unlock func()) {
+	s := r.lock(shard)
+	r.endLocked(shard, s)
+	return s.mu.Unlock
+}
+
+// Forget is Abort for a replica that goes cold or is removed. It also frees the record of the shard's stream.
+func (r *SnapshotReceiver) Forget(shard uint64) (unlock func()) {
+	s := r.lock(shard)
+	r.dropLocked(shard, s)
+	return s.mu.Unlock
+}

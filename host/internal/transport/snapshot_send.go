@@ -1,0 +1,239 @@
+package transport
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/engine"
+	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/logpin"
+	"github.com/tierq/tierq/host/internal/quarantine"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+)
+
+const (
+	// SnapshotsAtOnce bounds the whole states on their way to one host. On a slow link more would all miss their
+	// deadlines, and begin again.
+	SnapshotsAtOnce = 4
+	// storedMessageBytes is about what a message takes in a whole state beside its body, headers and key.
+	storedMessageBytes = 64
+	// surplusMemory is how long it counts that a state was larger than its estimate.
+	surplusMemory = 10 * time.Minute
+)
+
+// SnapshotSender compares a queue's whole state with the receiver's room before the state is sent.
+//
+// The engine must not see a refusal: after any failed stream it sends that host nothing, of any shard, for up to a
+// second, and then tries again. So the stream is discarded here, and the follower's answers are kept from the engine
+// until there is room. The engine takes the follower for switched off, and goes on sending it heartbeats.
+type SnapshotSender struct {
+	*env.Env
+	engine        *engine.Engine
+	peers         *peer.Peers
+	roster        *fleetview.Roster
+	standings     *quarantine.Table
+	pins          *logpin.Table // the logs that are kept for fetches
+	wakeCatchUp   task.Signal
+	minFetchBytes uint64
+	slots         *snapshotSlots
+
+	CanFetch func() bool // whether this host fetches and serves states
+
+	perHost sync.Map // Raft address → chan struct{}, with a token for each state on its way
+	waiting sync.Map // replicaKey → *task.Occasionally, the warning of a follower that waits for room
+	surplus sync.Map // shard → surplus
+	granted sync.Map // shard → time.Time, since when a follower waits for a real stream (invite.go)
+
+	sentBytes atomic.Uint64
+}
+
+// surplus is by how much a stream has exceeded its estimate, which leaves out dedup ids and what groups track.
+type surplus struct {
+	bytes uint64
+	at    time.Time
+}
+
+// messageBytes estimates what the messages of this host's replica take in a whole state.
+func (s *SnapshotSender) messageBytes(shard uint64) uint64 {
+	reader, ok := s.engine.Reader(shard)
+	if !ok {
+		return 0
+	}
+	c := reader.Meta().Counters
+	return c.Bytes + c.Messages*storedMessageBytes
+}
+
+// Size estimates the whole state of this host's replica.
+func (s *SnapshotSender) Size(shard uint64) uint64 {
+	size := s.messageBytes(shard)
+	if v, ok := s.surplus.Load(shard); ok && time.Since(v.(surplus).at) < surplusMemory {
+		size += v.(surplus).bytes
+	}
+	return size
+}
+
+// mustWait says whether a follower lacks the room for a whole state, or this host's replica is withheld. It notes the
+// answer for hears.
+func (s *SnapshotSender) mustWait(to datadir.ReplicaKey) bool {
+	if s.standings.Withheld(to.Shard, s.HostID) {
+		s.waiting.LoadOrStore(to, &task.Occasionally{})
+		return true
+	}
+	hostID, _ := s.roster.HostOf(to.Shard, queue.ReplicaID(to.Replica))
+	size := s.Size(to.Shard)
+	lack := s.roster.LacksRoom(hostID, size)
+	if lack == 0 {
+		s.waiting.Delete(to)
+		return false
+	}
+	if warning, _ := s.waiting.LoadOrStore(to, &task.Occasionally{}); warning.(*task.Occasionally).Due() {
+		s.Log.Warn("a replica's host has no room for the whole state: add space there, or move the replica",
+			event.Is("no-room"), zap.Uint64("shard", to.Shard), zap.Uint64("peer", hostID),
+			zap.Uint64("state_bytes", size), zap.Uint64("lacking_bytes", lack))
+	}
+	return true
+}
+
+// admits says whether the engine is to get a message.
+func (s *SnapshotSender) admits(m *raftpb.Message) bool {
+	if m.Type != raftpb.HeartbeatResp && m.Type != raftpb.ReplicateResp {
+		return true
+	}
+	from := datadir.ReplicaKey{Shard: m.ShardID, Replica: m.From}
+	_, waits := s.waiting.Load(from)
+	arrived := m.Type == raftpb.ReplicateResp && !m.Reject // an earlier state has arrived after all
+	if waits && (arrived || s.MayInvite(from)) {
+		s.waiting.Delete(from)
+		return true
+	}
+	return !waits || !s.mustWait(from)
+}
+
+// Forget drops what is known of a shard. Under another leader a waiting follower may have caught up.
+func (s *SnapshotSender) Forget(shard uint64) {
+	s.surplus.Delete(shard)
+	s.granted.Delete(shard)
+	s.waiting.Range(func(key, _ any) bool {
+		if key.(datadir.ReplicaKey).Shard == shard {
+			s.waiting.Delete(key)
+		}
+		return true
+	})
+}
+
+// snapshotTransport sends whole states by the rules of a stateSender.
+type snapshotTransport struct {
+	raftio.ITransport
+	s *SnapshotSender
+}
+
+// GetSnapshotConnection implements raftio.ITransport. It connects with the first chunk.
+func (t *snapshotTransport) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
+	return &outboundStream{t: t, ctx: ctx, target: target}, nil
+}
+
+// outboundStream is one stream. The engine uses it from one goroutine.
+type outboundStream struct {
+	t      *snapshotTransport
+	ctx    context.Context
+	target string
+
+	conn           raftio.ISnapshotConnection // nil after the first chunk: the stream is discarded
+	turn           chan struct{}              // holds a token of this stream, if not nil
+	hasSlot        bool
+	estimate, sent uint64
+}
+
+// SendChunk implements raftio.ISnapshotConnection.
+func (o *outboundStream) SendChunk(chunk raftpb.Chunk) error {
+	s, ofQueue := o.t.s, chunk.ShardID != catalog.ShardID && !chunk.Witness
+	if chunk.ChunkId == 0 {
+		if err := o.begin(&chunk, ofQueue); err != nil {
+			return err
+		}
+	}
+	if o.sent += uint64(len(chunk.Data)); ofQueue && o.sent > o.estimate {
+		s.surplus.Store(chunk.ShardID, surplus{o.sent - o.estimate, time.Now()})
+	}
+	if ofQueue && s.standings.Withheld(chunk.ShardID, s.HostID) {
+		o.Close() // the receiver never installs a part
+	}
+	if o.conn == nil {
+		return nil
+	}
+	if ofQueue {
+		s.engine.Sender().SendingState(chunk.ShardID, chunk.ReplicaID)
+		s.sentBytes.Add(uint64(len(chunk.Data)))
+	}
+	err := o.conn.SendChunk(chunk)
+	if chunk.IsLastChunk() {
+		// Close waits until the receiver has the state. Ten ticks after this call returns, the engine asks the
+		// follower, and sends the whole state again if it has not arrived.
+		o.Close()
+	}
+	return err
+}
+
+// begin waits for the stream's turn and connects, unless the receiver fetches the state or lacks room.
+func (o *outboundStream) begin(first *raftpb.Chunk, ofQueue bool) error {
+	if s := o.t.s; ofQueue {
+		o.estimate = s.messageBytes(first.ShardID)
+		if s.discards(first) {
+			return nil
+		}
+		s.slots.force()
+		o.hasSlot = true
+		turns, _ := s.perHost.LoadOrStore(o.target, make(chan struct{}, SnapshotsAtOnce))
+		select {
+		case turns.(chan struct{}) <- struct{}{}:
+			o.turn = turns.(chan struct{})
+		case <-o.ctx.Done():
+			return o.ctx.Err()
+		}
+		if s.mustWait(datadir.ReplicaKey{Shard: first.ShardID, Replica: first.ReplicaID}) {
+			o.Close()
+			return nil
+		}
+		first.FileInfo.FileSize = s.Size(first.ShardID) // the engine ignores FileInfo unless HasFileInfo is set
+	}
+	conn, err := o.t.ITransport.GetSnapshotConnection(o.ctx, o.target)
+	if err == nil {
+		o.conn = conn
+	}
+	return err
+}
+
+// Close implements raftio.ISnapshotConnection. It may be called twice.
+func (o *outboundStream) Close() {
+	if o.conn != nil {
+		o.conn.Close()
+	}
+	if o.turn != nil {
+		<-o.turn
+	}
+	if o.hasSlot {
+		o.t.s.slots.free()
+	}
+	o.conn, o.turn, o.hasSlot = nil, nil, false
+}
+
+// AwaitsSnapshot says whether a follower's whole state is held back.
+func (s *SnapshotSender) AwaitsSnapshot(shard uint64, id queue.ReplicaID) bool {
+	_, waits := s.waiting.Load(datadir.ReplicaKey{Shard: shard, Replica: uint64(id)})
+	return waits
+}
+
+// SentBytes returns the size of all snapshots of queues that this host has sent.
+func (s *SnapshotSender) SentBytes() uint64 { return s.sentBytes.Load() }

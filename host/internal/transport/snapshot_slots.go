@@ -1,0 +1,63 @@
+package transport
+
+import (
+	"sync"
+	"time"
+
+	"github.com/tierq/tierq/host/internal/task"
+)
+
+// slotStall is how long a state waits for a slot after the last slot was freed. The wait occupies one of the engine's
+// snapshot workers, which also open replicas, so a slow link must not keep them all.
+const slotStall = 2 * time.Second
+
+// snapshotSlots bounds the whole states that a host has in memory on their way out. The engine buffers up to 14 MiB of
+// each. A state takes one slot while it is read from the store, and one while it is sent. Safe for concurrent use.
+type snapshotSlots struct {
+	most  int
+	freed *task.Broadcast
+
+	mu      sync.Mutex
+	used    int
+	movedAt time.Time // when a slot was last freed, or taken by await
+}
+
+func newSnapshotSlots(most int) *snapshotSlots {
+	return &snapshotSlots{most: most, freed: task.NewBroadcast()}
+}
+
+// await takes a slot. It returns false if stop is closed first, or the other states do not get on.
+func (s *snapshotSlots) await(stop <-chan struct{}) bool {
+	for {
+		freed := s.freed.Next()
+		s.mu.Lock()
+		fits, left := s.used < s.most, slotStall-time.Since(s.movedAt)
+		if fits {
+			s.used, s.movedAt = s.used+1, time.Now()
+		}
+		s.mu.Unlock()
+		if fits || left <= 0 {
+			return fits
+		}
+		select {
+		case <-freed:
+		case <-time.After(left):
+		case <-stop:
+			return false
+		}
+	}
+}
+
+// force takes a slot for a state that is in memory already.
+func (s *snapshotSlots) force() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.used++
+}
+
+func (s *snapshotSlots) free() {
+	s.mu.Lock()
+	s.used, s.movedAt = s.used-1, time.Now()
+	s.mu.Unlock()
+	s.freed.Signal()
+}
