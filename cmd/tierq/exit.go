@@ -16,7 +16,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Exit codes; scripts rely on them.
+// These are the program's exit codes. Scripts depend on them, so they must not change.
 const (
 	exitOK          = 0
 	exitLocal       = 1
@@ -38,7 +38,7 @@ func exit(a *cli.App, c *cobra.Command, err error) int {
 	return exit
 }
 
-// explain returns the line and the exit code for the error of a command.
+// explain returns the line to print and the exit code for a command's error.
 func explain(a *cli.App, c *cobra.Command, err error) (line string, exit int) {
 	var refused *code.Error
 	var usage *cli.UsageError
@@ -69,14 +69,17 @@ func exitOf(e *code.Error) int {
 }
 
 var (
-	// hostCommands run until a signal ends them, so an error after the signal is a fault of the stop.
+	// hostCommands lists the commands that run hosts. A signal is their normal way to end, so an error after the signal
+	// is a real failure of the shutdown, and is not reported as a cancellation.
 	hostCommands = []string{"dev", "serve", "witness"}
-	// reportCommands go on without the answers that they do not get, so they return no error for a cancelled call.
+	// reportCommands lists the commands that skip the data that they cannot fetch. They return no error for a cancelled
+	// call, although their output may then be incomplete.
 	reportCommands = []string{"describe", "explain", "get", "lag", "list"}
 )
 
-// exitCancelled is exit for a command whose context was cancelled. It rewords the error, and keeps the error's exit
-// code. A command that has done all of its work succeeds.
+// exitCancelled replaces exit for a command that the user has cancelled. It prints a line that begins with "cancelled:"
+// and says how far the command has come, and keeps the error's exit code. A command that had already finished its work
+// still succeeds.
 func exitCancelled(a *cli.App, c *cobra.Command, err error) int {
 	if err == nil && slices.Contains(reportCommands, c.Name()) {
 		err = cli.Cancelled("the output may be incomplete")
@@ -86,24 +89,28 @@ func exitCancelled(a *cli.App, c *cobra.Command, err error) int {
 	}
 	line, exit := explain(a, c, err)
 	ofCall := code.Of(err)
-	dryRun, _ := c.Flags().GetBool("dry-run") // false without such a flag
+	dryRun, _ := c.Flags().GetBool("dry-run") // dryRun is false for a command without that flag.
 	switch state, known := cli.CancelText(err); {
-	case ofCall != nil && !errors.Is(err, context.Canceled): // A refusal has come first.
+	case ofCall != nil && !errors.Is(err, context.Canceled):
+		// The fleet refused the call before the cancellation, so keep that error's line.
 	case dryRun:
 		line = "a dry run changes nothing"
 	case known:
 		line = state
-	case ofCall != nil: // The code of an unknown outcome, QUORUM_LOST, would blame the fleet.
+	case ofCall != nil:
+		// Leave out the error code: an unknown outcome has the code QUORUM_LOST, which would blame the fleet.
 		line = callWords.Replace(codeInText.ReplaceAllString(ofCall.Text, ""))
 	}
 	a.Note("cancelled: " + line)
 	return exit
 }
 
-// callWords shorten what the client says of a cancelled call, which may be the last of several.
+// callWords shortens the client's texts for a cancelled call. The new texts say "the last call", because a command may
+// have made several.
 var callWords = strings.NewReplacer(
 	"the call was cancelled: it had no effect", "the last call had no effect",
 	"the call was cancelled before its answer: the outcome is unknown", "the last call may have taken effect")
 
-// codeInText is the code of a refusal that an earlier try has met. That refusal has not ended the command.
+// codeInText matches the error code of an earlier attempt inside an error's text. The code is removed, because that
+// error did not end the command.
 var codeInText = regexp.MustCompile(`[A-Z_]+ \(0x[0-9a-f]{4}\): `)

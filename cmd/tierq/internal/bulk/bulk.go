@@ -12,16 +12,17 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// maxHoldsListed is how many holds a person is told of after a retry.
+// maxHoldsListed is the maximum number of holds that NoteHolds reports one by one.
 const maxHoldsListed = 5
 
-// NoteHolds names the holds that keep the messages of a retry back.
+// NoteHolds tells the user on stderr which holds still block the delivery of the messages that req has retried. Each
+// note includes the command that lifts the hold.
 func NoteHolds(a *cli.App, req *tierqv1.ActOnMessagesRequest, holds []*tierqv1.Hold) {
 	group := cmp.Or(req.Group, queue.DefaultGroup)
 	for _, h := range holds[:min(len(holds), maxHoldsListed)] {
 		what := "the whole group"
 		if len(h.Key) > 0 {
-			what = "a key" // The command shows the key, safely quoted.
+			what = "a key" // The advised command shows the key itself, safely quoted.
 		}
 		lift := advice.Command("tierq group lift %s %s %s", req.Queue, group, advice.Hold(h.Key))
 		a.Note(fmt.Sprintf("%s is still on hold until %s, so its messages are not delivered: %s lifts the hold",
@@ -33,7 +34,9 @@ func NoteHolds(a *cli.App, req *tierqv1.ActOnMessagesRequest, holds []*tierqv1.H
 	}
 }
 
-// Run makes the calls, each to its end. After an error the sums are those of the calls until then.
+// Run sends the requests in order, and repeats each one until the host reports that no messages are left. It returns
+// the totals of all responses. After an error it returns the totals so far, together with the error. Run updates the
+// position fields of the requests.
 func Run(ctx context.Context, a *cli.App,
 	calls []*tierqv1.ActOnMessagesRequest) (*tierqv1.ActOnMessagesResponse, error) {
 	sum := &tierqv1.ActOnMessagesResponse{}
@@ -55,6 +58,9 @@ func Run(ctx context.Context, a *cli.App,
 	return sum, err
 }
 
+// DeadLetterAdvice returns advice for messages that req could not reach because they were moved to the dead-letter
+// queue. The advice is the equivalent `tierq dead redrive` command for a retry, and `tierq dead purge --moved` for a
+// removal.
 func DeadLetterAdvice(req *tierqv1.ActOnMessagesRequest) string {
 	var which advice.Flags
 	for _, address := range req.Addresses {

@@ -14,23 +14,24 @@ import (
 )
 
 const (
-	// HostTimeout is how long one host may take for a look that it answers from memory.
+	// HostTimeout is the time limit for a request that a single host answers from memory, such as its status.
 	HostTimeout = 2 * time.Second
-	// headStart is how long an address is asked alone, before the next one is asked too.
+	// headStart is how long bestFirst waits for one address before it also probes the next one.
 	headStart = 200 * time.Millisecond
 )
 
-// hostRank is how well a host would serve a command.
+// hostRank says how well a host would serve a command. A higher rank is better.
 type hostRank uint8
 
 const (
 	unanswered hostRank = iota
-	cutOff
+	cutOff              // The host answers, but is stalled or cannot reach a majority.
 	healthy
 )
 
-// bestFirst returns the addresses, beginning with the first fit one, or else with one that is cut off. A host that
-// hangs still accepts connections, and would cost each of a command's clients half of its time.
+// bestFirst probes the addresses with ask, and rotates the list so that it begins with the first healthy host. If no
+// host is healthy, the list begins with a host that is cut off but answers. The probe is needed because a hanging host
+// still accepts connections, and would use up half of the timeout of each client that the command creates.
 func bestFirst(addrs []string, patience time.Duration, ask func(context.Context, string) hostRank) []string {
 	if len(addrs) < 2 {
 		return addrs
@@ -64,7 +65,8 @@ func bestFirst(addrs []string, patience time.Duration, ask func(context.Context,
 	return slices.Concat(addrs[best.index:], addrs[:best.index])
 }
 
-// orderAddresses puts the fittest address first. Only the first call of a run asks.
+// orderAddresses returns o.Addrs with the best host first. Only the first call of a run probes the hosts, and later
+// calls reuse the result.
 func (a *App) orderAddresses(o client.Options) []string {
 	if a.ordered == nil {
 		patience := min(HostTimeout, a.TimeoutOr(time.Hour)/2)
@@ -73,7 +75,7 @@ func (a *App) orderAddresses(o client.Options) []string {
 			switch e := code.Of(err); {
 			case err == nil && (isCutOff(st) || isStalled(st)):
 				return cutOff
-			case err == nil || e != nil && !IsUnreachable(e): // A refusal of the token is an answer.
+			case err == nil || e != nil && !IsUnreachable(e): // A host that refuses the token is still reachable.
 				return healthy
 			}
 			return unanswered
@@ -90,7 +92,8 @@ func statusAt(ctx context.Context, o client.Options, addr string) (st *tierqv1.F
 	return st, err
 }
 
-// isCutOff says whether the host that answers and those that Raft links it with are a minority.
+// isCutOff reports whether the host that sent st is on the minority side of a network partition: together with the
+// hosts that it can reach over Raft, it makes up less than half of the fleet.
 func isCutOff(st *tierqv1.FleetStatusResponse) bool {
 	cuts, linked := doctor.CutsOf(st.Hosts), 0
 	for _, h := range st.Hosts {
@@ -101,7 +104,7 @@ func isCutOff(st *tierqv1.FleetStatusResponse) bool {
 	return 2*linked < len(st.Hosts)
 }
 
-// atAddress runs f with a client of one host.
+// atAddress runs f with a fail-fast client that knows only the address addr.
 func atAddress(
 	ctx context.Context, o client.Options, addr string, f func(context.Context, *client.Client) error,
 ) error {
@@ -109,7 +112,8 @@ func atAddress(
 	return WithNewClient(ctx, o, f)
 }
 
-// WithHostClient is atAddress with the program's options, within hostPatience.
+// WithHostClient runs f with a fail-fast client that knows only the address addr, and otherwise has the settings of the
+// global flags. The context of f ends after HostTimeout.
 func (a *App) WithHostClient(ctx context.Context, addr string, f func(context.Context, *client.Client) error) error {
 	o, err := a.ClientOptions()
 	if err != nil {
@@ -120,7 +124,8 @@ func (a *App) WithHostClient(ctx context.Context, addr string, f func(context.Co
 	return atAddress(ctx, o, addr, f)
 }
 
-// RunbookLink returns the address of an entry, such as RB-15, in the console of the host that the command asks first.
+// RunbookLink returns the URL of a runbook entry, such as RB-15. The URL points to the web console of the first host
+// that the command contacts.
 func (a *App) RunbookLink(entry string) string {
 	addrs := append(slices.Clone(a.ordered), SplitList(a.addr)...)
 	base := append(addrs, DefaultAddr)[0]
@@ -134,7 +139,7 @@ func (a *App) RunbookLink(entry string) string {
 	return strings.TrimSuffix(base, "/") + "/console/runbook.html#" + strings.ToLower(entry)
 }
 
-// isStalled says whether the host that answers is stalled.
+// isStalled reports whether the host that sent st lists its own health as stalled.
 func isStalled(st *tierqv1.FleetStatusResponse) bool {
 	return slices.ContainsFunc(st.Hosts, func(h *tierqv1.Host) bool { return h.Id == st.Host && h.Stalled() })
 }

@@ -12,32 +12,41 @@ import (
 	"github.com/tierq/tierq/internal/connection"
 )
 
-// App is one run of the program.
+// App holds the state of one run of the program: its streams, its global flags and its connection settings. Package
+// main creates one App, and passes it to the constructor of every command. The fields for flags are set only when the
+// command line has been parsed, so a command must read them in its Args or RunE function.
 type App struct {
-	Args     []string // the arguments, as they were typed
+	// Args is the command line as typed, without the program's name.
+	Args     []string
 	In       io.Reader
 	Out, Err io.Writer
-	// Screen is stderr without the filter that err has, for the progress line.
+	// Screen is the raw stderr, without the filter that removes control characters from Err. The progress line needs
+	// the raw stream for its escape sequences.
 	Screen io.Writer
-	// OutIsTerminal says that a person reads stdout. A pipe or a file gets the bodies of messages as they are.
+	// OutIsTerminal is true if stdout is a terminal. Output is then formatted for a person, and message bodies lose
+	// their control characters. A pipe or a file gets the bodies unchanged.
 	OutIsTerminal bool
-	// hostOutput is nil unless the command runs hosts.
+	// hostOutput holds the buffers that BufferOutput has installed. It is nil unless the command runs hosts.
 	hostOutput *hostOutput
-	// OwnsProcess is false in tests, which run commands beside hosts in one process.
+	// OwnsProcess is true if the command may change process-wide state, such as signal handlers or the memory limit. It
+	// is false in tests, which run commands and hosts in one process.
 	OwnsProcess bool
 	Version     string
 
-	addr    string
-	ordered []string // the addresses of addr, beginning with one that answers
+	addr string
+	// ordered caches the addresses of --addr, with the best host first.
+	ordered []string
 	JSON    bool
 	Timeout time.Duration
 	Tenant  string
 	tls     tlsFlags
 	auth    authFlags
-	// Started is set when the command line was found right: later errors are not about it.
+	// Started becomes true once the command line has been parsed and its arguments are valid. Any error before that
+	// point is reported as a usage error.
 	Started bool
 }
 
+// DefaultAddr is the API address that clients and local hosts use if no other is given.
 const DefaultAddr = connection.DefaultAddr
 
 // RegisterFlags defines the global flags in fs. Their defaults come from the environment.
@@ -52,7 +61,8 @@ func (a *App) RegisterFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&a.Tenant, "tenant", env.Tenant, "tenant to work in, for an operator's token (env TIERQ_TENANT)")
 }
 
-// Note prints one line on stderr. The commands that the line advises get the tenant that this command has named.
+// Note prints text on stderr as one line with the prefix "tierq: ". If this run names a tenant, Note adds --tenant to
+// the commands that the text suggests, so that the user can copy them as they are.
 func (a *App) Note(text string) {
 	text = connection.ForFlags(advice.Within(a.Tenant, text))
 	fmt.Fprintln(a.Err, "tierq: "+strings.Join(strings.Fields(text), " "))

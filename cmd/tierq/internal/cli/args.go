@@ -13,13 +13,14 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// QueueArgs checks that a command's first argument names a queue.
+// QueueArgs is a cobra Args function that checks that the first argument is a valid queue name.
 func QueueArgs(_ *cobra.Command, args []string) error { return CheckName("queue", args[0]) }
 
-// GroupArgs is queueArgs for a command whose second argument names a group.
+// GroupArgs is a cobra Args function that checks that the first two arguments are valid names of a queue and a group.
 func GroupArgs(_ *cobra.Command, args []string) error { return CheckQueueAndGroup(args[0], args[1]) }
 
-// CheckName refuses what no fleet would take, before asking one.
+// CheckName returns a usage error if name is not a valid name, so that the command fails before it contacts a fleet.
+// what is the kind of name for the error message, such as "queue".
 func CheckName(what, name string) error {
 	if !queue.ValidName(name) {
 		return Usagef("%s name %q: names are 1 to %d characters of A-Z a-z 0-9 . _ - and do not begin with . or $",
@@ -28,7 +29,8 @@ func CheckName(what, name string) error {
 	return nil
 }
 
-// checkGroup is checkName for a group, of which the default one has a name that nobody can create.
+// checkGroup validates a group name. Unlike CheckName it also accepts the default group, either as "" or by its
+// reserved name, which no user can create.
 func checkGroup(name string) error {
 	if name == "" || name == queue.DefaultGroup {
 		return nil
@@ -36,6 +38,7 @@ func checkGroup(name string) error {
 	return CheckName("group", name)
 }
 
+// SplitList splits a comma-separated list. It trims spaces, and drops empty items.
 func SplitList(s string) []string {
 	var out []string
 	for _, x := range strings.Split(s, ",") {
@@ -46,7 +49,8 @@ func SplitList(s string) []string {
 	return out
 }
 
-// ParseFilter returns nil without clauses.
+// ParseFilter parses the values of --filter into one filter. It returns nil if the flag was not given, and a usage
+// error if a clause is invalid.
 func ParseFilter(clauses []string) (*tierqv1.Filter, error) {
 	if clauses == nil {
 		return nil, nil
@@ -58,7 +62,8 @@ func ParseFilter(clauses []string) (*tierqv1.Filter, error) {
 	return f, nil
 }
 
-// CheckQueueAndGroup checks two names that are to be created or named by hand.
+// CheckQueueAndGroup returns a usage error if the name of the queue or of the group is invalid. An empty group means
+// the default group.
 func CheckQueueAndGroup(queue, group string) error {
 	if err := CheckName("queue", queue); err != nil {
 		return err
@@ -66,6 +71,7 @@ func CheckQueueAndGroup(queue, group string) error {
 	return checkGroup(group)
 }
 
+// ParseAddress parses a message's address (offset) from the command line. Addresses start at 1.
 func ParseAddress(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 48)
 	if err != nil || n == 0 {
@@ -74,6 +80,7 @@ func ParseAddress(s string) (uint64, error) {
 	return n, nil
 }
 
+// ParseHostID parses a host's id from the command line. Ids start at 1.
 func ParseHostID(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || id == 0 {
@@ -82,7 +89,8 @@ func ParseHostID(text string) (uint64, error) {
 	return id, nil
 }
 
-// ParsePast reads a time, or how long ago that was, as Unix milliseconds; 0 for the empty text.
+// ParsePast parses the value of a flag such as --since, and returns Unix milliseconds. The text is either a time, or a
+// duration such as 2h that means two hours ago. An empty text gives 0.
 func ParsePast(flag, text string) (uint64, error) {
 	if text == "" {
 		return 0, nil

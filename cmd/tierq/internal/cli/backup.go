@@ -9,10 +9,13 @@ import (
 	"github.com/tierq/tierq/node/backup"
 )
 
-// namedPartitions is how many partitions a reporter names for sure.
+// namedPartitions is the number of partitions for which BackupProgress always prints the first and the last line. Later
+// partitions get at most one line a second in total.
 const namedPartitions = 100
 
-// BackupProgress prints, on stderr, what a backup or restore does, at most once a second, and a partition's beginning and end.
+// BackupProgress returns a callback that prints the progress of a backup or restore on stderr. Each line begins with
+// verb, such as "saved". The callback prints at most one line a second, plus a line at the start and at the end of each
+// of the first namedPartitions partitions.
 func (a *App) BackupProgress(verb string) backup.Progress {
 	var last time.Time
 	key, begun := "", 0
@@ -33,7 +36,8 @@ func (a *App) BackupProgress(verb string) backup.Progress {
 	}
 }
 
-// BackupError tells a wrong path, which the user can mend, from a damaged backup.
+// BackupError classifies an error from reading a backup. A damaged backup becomes a CheckError, and a missing path
+// becomes a UsageError, because the user can correct the path. Other errors are returned unchanged.
 func BackupError(err error) error {
 	switch {
 	case err == nil:

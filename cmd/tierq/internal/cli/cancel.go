@@ -12,10 +12,11 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// IsCancelled reports whether a signal has ended ctx. A --timeout that has run out is no cancel.
+// IsCancelled reports whether a signal, such as Ctrl-C, has ended ctx. It returns false if ctx has ended because
+// --timeout expired.
 func IsCancelled(ctx context.Context) bool { return ctx.Err() == context.Canceled }
 
-// cancelTextError is an error that knows how far its command has come.
+// cancelTextError wraps an error with the text to print instead if the user has cancelled the command.
 type cancelTextError struct {
 	error
 	text string
@@ -23,8 +24,8 @@ type cancelTextError struct {
 
 func (e *cancelTextError) Unwrap() error { return e.error }
 
-// OnCancel adds to err what a cancelled command says in its place: what is done, and what goes on or is left to do.
-// A nil error stays nil.
+// OnCancel attaches a text to err that the program prints instead of err if the user has cancelled the command. The
+// text should say what is done, and what continues or is left to do. OnCancel returns nil if err is nil.
 func OnCancel(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -40,12 +41,15 @@ func CancelText(err error) (state string, ok bool) {
 	return "", false
 }
 
-// Cancelled is the error of a command that has noticed the cancel by itself.
+// Cancelled returns the error for a command that has noticed by itself that its context was cancelled. state tells the
+// user how far the command has come.
 func Cancelled(state string) error {
 	return &code.Error{Code: code.Cancelled, Effect: code.EffectNone, Text: state, Cause: context.Canceled}
 }
 
-// readUntilCancelled lets Ctrl-C end a read of stdin. The read itself cannot be cancelled, and ends with the process.
+// readUntilCancelled runs read in a goroutine, and returns early with the context's error if ctx ends. This lets Ctrl-C
+// interrupt a blocking read of stdin. The read itself cannot be cancelled, so its goroutine may stay until the process
+// exits.
 func readUntilCancelled[T any](ctx context.Context, read func() (T, error)) (value T, err error) {
 	type result struct {
 		value T
@@ -58,7 +62,9 @@ func readUntilCancelled[T any](ctx context.Context, read func() (T, error)) (val
 	}()
 	select {
 	case r := <-done:
-		if ctx.Err() == nil { // Else the same Ctrl-C may have ended the writer of a pipe in the middle of a line.
+		// Data that arrives after a cancel is dropped: the same Ctrl-C may have killed the writer of a pipe in the
+		// middle of a line.
+		if ctx.Err() == nil {
 			return r.value, r.err
 		}
 	case <-ctx.Done():
@@ -66,11 +72,12 @@ func readUntilCancelled[T any](ctx context.Context, read func() (T, error)) (val
 	return value, context.Cause(ctx)
 }
 
-// contextReader is a reader whose reads end with a context.
+// contextReader wraps a reader so that a blocked Read returns when the context ends.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
-	own []byte // An abandoned read must not write to the caller's buffer.
+	// own is a private buffer, because an abandoned read must not write to the caller's buffer later.
+	own []byte
 }
 
 // ContextReader returns a reader of r whose reads end when ctx does, even if r blocks.
@@ -85,7 +92,8 @@ func (s *contextReader) Read(p []byte) (int, error) {
 	return copy(p, s.own[:n]), err
 }
 
-// FileRunE makes a command's function of one that only reads files, perhaps for hours. Ctrl-C abandons the reading.
+// FileRunE returns a cobra RunE function for a command that only reads local files. Reading can take hours and takes no
+// context, so Ctrl-C makes the command return without waiting for read.
 func FileRunE(read func(args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		_, err := readUntilCancelled(cmd.Context(), func() (any, error) { return nil, read(args) })

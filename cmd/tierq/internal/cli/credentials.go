@@ -11,7 +11,8 @@ import (
 	"github.com/tierq/tierq/queue/certs"
 )
 
-// tlsFlags are how a client reaches API ports that have TLS. Any of them turns it on.
+// tlsFlags holds the global flags that configure TLS for connections to the hosts' API. Giving any of them turns TLS
+// on.
 type tlsFlags struct {
 	on                        bool
 	ca, cert, key, serverName string
@@ -30,13 +31,14 @@ func (f *tlsFlags) register(fs *pflag.FlagSet, env connection.Settings) {
 		"name to verify in the hosts' certificates, instead of the address (env TIERQ_SERVER_NAME)")
 }
 
-// flagNames are the flags of a connection, for errors.
+// flagNames tells package connection the names of the flags, so that its errors can name the flag that is wrong.
 var flagNames = connection.Names{
 	Addr: "--addr", ServerName: "--server-name", TokenFile: "--token-file",
 	Files: certs.Files{CA: "--ca", Cert: "--cert", Key: "--cert-key"},
 }
 
-// connection returns the settings of the flags, whose defaults come from the environment.
+// connection returns the connection settings from the global flags. A flag that was not given takes its value from the
+// environment.
 func (a *App) connection() connection.Settings {
 	s := connection.FromEnv()
 	s.Addr, s.TLS, s.ServerName = a.addr, a.tls.on, a.tls.serverName
@@ -45,10 +47,12 @@ func (a *App) connection() connection.Settings {
 	return s
 }
 
-// authFlags are who calls. A token on the command line would be seen by everybody on the machine, so there is no flag for one.
+// authFlags holds the global flag that says where the access token is. No flag takes the token itself, because every
+// user of the machine can see a command line.
 type authFlags struct {
 	file string
-	text *string // the token, once it was read
+	// text caches the token. It is nil until readCredentials has run.
+	text *string
 }
 
 func (f *authFlags) register(fs *pflag.FlagSet, env connection.Settings) {
@@ -57,7 +61,8 @@ func (f *authFlags) register(fs *pflag.FlagSet, env connection.Settings) {
 			"the token itself)")
 }
 
-// readCredentials reads the first token once: a command may make several clients, and the file may be a pipe.
+// readCredentials validates --tenant, and reads and caches the initial token. The token is read only once, because a
+// command may create several clients, and the token file may be a pipe.
 func (a *App) readCredentials() error {
 	if a.auth.text != nil {
 		return nil
@@ -79,7 +84,8 @@ func (a *App) readCredentials() error {
 	return nil
 }
 
-// TokenSource is added to the refusal of a token.
+// TokenSource returns a suffix for an authentication error that says where the token came from: a file, or TIERQ_TOKEN.
+// It returns "" if no token was given.
 func (a *App) TokenSource() string {
 	switch {
 	case a.auth.file != "":

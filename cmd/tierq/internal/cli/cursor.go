@@ -8,13 +8,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Cursor is --cursor: the place at which a list that was cut goes on. Its text is PARTITION:ADDRESS, and for delayed
-// messages PARTITION:ADDRESS:DUE. People only copy it.
+// Cursor is the value of --cursor: the position at which a truncated list continues. Its text form is
+// PARTITION:ADDRESS, or PARTITION:ADDRESS:DUE for delayed messages. Users only copy a cursor from the previous output,
+// and never write one. The zero value is the start of the list.
 type Cursor struct {
 	Partition      uint32
 	Address, DueMs uint64
 }
 
+// Register adds the flag --cursor to cmd, with c as its value.
 func (c *Cursor) Register(cmd *cobra.Command) {
 	cmd.Flags().Var(c, "cursor",
 		"continue a truncated list; the cursor is printed on stderr, and as next_cursor in --json")
@@ -31,11 +33,12 @@ func (c *Cursor) String() string {
 	return fmt.Sprintf("%d:%d:%d", c.Partition, c.Address, c.DueMs)
 }
 
-// Set implements pflag.Value. The empty text is the start, so that a loop needs no special first round.
+// Set implements pflag.Value. An empty text means the start of the list, so that a script's paging loop needs no
+// special case for the first page.
 func (c *Cursor) Set(text string) error {
 	var n [3]uint64
 	for i, part := range strings.SplitN(text, ":", len(n)) {
-		n[i], _ = strconv.ParseUint(part, 10, 64) // The comparison below finds every mistake.
+		n[i], _ = strconv.ParseUint(part, 10, 64) // The comparison with c.String() below catches any parse error.
 	}
 	if *c = (Cursor{uint32(n[0]), n[1], n[2]}); c.String() != text {
 		return Usagef("copy the cursor from the output of the truncated list")
@@ -46,7 +49,8 @@ func (c *Cursor) Set(text string) error {
 // Type implements pflag.Value.
 func (c *Cursor) Type() string { return "cursor" }
 
-// Check refuses the cursor of another kind of list, or of another partition than that of --partition.
+// Check returns a usage error if the cursor comes from another kind of list, or from a different partition than
+// --partition names. delayed is true for a list of delayed messages, the only kind whose cursors have a due time.
 func (c *Cursor) Check(in PartitionFlag, delayed bool) error {
 	if c.Address != 0 && (delayed != (c.DueMs != 0) || in.Number != nil && *in.Number != c.Partition) {
 		return Usagef("--cursor %s belongs to another list: repeat the command that printed it", c)
@@ -54,11 +58,12 @@ func (c *Cursor) Check(in PartitionFlag, delayed bool) error {
 	return nil
 }
 
-// MaxPage is the most rows that a host gives in one answer.
+// MaxPage is the maximum number of rows that a host returns in one response.
 const MaxPage = 1000
 
-// ReadPages calls page until it has limit rows or the list ends. If the list goes on, next is the first row that was
-// left out. Reading that row is the only way to know: a host's place to go on from may have nothing behind it.
+// ReadPages calls page repeatedly until it has limit rows, or the list ends. If the list has more rows, next is the
+// first row beyond the limit. ReadPages fetches that extra row because a host may return a continuation position even
+// if no rows follow.
 func ReadPages[T any](
 	limit uint32, page func(n uint32) (rows []*T, more bool, err error),
 ) (rows []*T, next *T, _ error) {
@@ -75,14 +80,16 @@ func ReadPages[T any](
 	return rows, nil, nil
 }
 
-// PrintPage prints a list that goes on at a cursor.
+// PrintPage prints one page of a longer list. It tells the user the cursor at which the list continues, both on stderr
+// and in the JSON field next_cursor.
 func (a *App) PrintPage(t *Table, at Cursor) error {
 	t.AddJSONField("next_cursor", at.String())
 	return a.PrintTruncated(t,
 		"the list is truncated after row %d: continue with --cursor %s, or raise --limit", len(t.Rows), &at)
 }
 
-// PrintTruncated prints a list that is not whole, and says so on stderr and in the last object of --json.
+// PrintTruncated prints a list that is incomplete. It prints the formatted explanation on stderr, and with --json it
+// adds "cut": true to the last object.
 func (a *App) PrintTruncated(t *Table, format string, args ...any) error {
 	t.AddJSONField("cut", true)
 	err := a.Print(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// unhealthyHostsError is an error that hosts in trouble may have caused.
+// unhealthyHostsError wraps an error with a description of the unhealthy hosts that may have caused it.
 type unhealthyHostsError struct {
 	error
 	hosts string
@@ -22,10 +22,13 @@ type unhealthyHostsError struct {
 
 func (e *unhealthyHostsError) Unwrap() error { return e.error }
 
-// healthLookupTimeout is how long a command that has failed asks for the hosts in trouble, also after its --timeout.
+// healthLookupTimeout is how long a failed command may spend on finding out which hosts are unhealthy. This time is
+// granted even if --timeout has already expired.
 const healthLookupTimeout = 500 * time.Millisecond
 
-// withUnhealthyHosts adds the hosts that are in trouble to an error that says only that a quorum or a host is missing.
+// withUnhealthyHosts adds the likely cause to a lost quorum, a missing leader or a timeout. It fetches the fleet's
+// status, and names the hosts that are silent, stalled or not joined yet, and any broken Raft links. Other errors are
+// returned unchanged.
 func withUnhealthyHosts(ctx context.Context, o client.Options, err error) error {
 	switch e := code.Of(err); {
 	case e == nil || errors.Is(ctx.Err(), context.Canceled):
@@ -35,7 +38,7 @@ func withUnhealthyHosts(ctx context.Context, o client.Options, err error) error 
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healthLookupTimeout)
 	defer cancel()
-	st, _ := statusAt(ctx, o, o.Addrs[0]) // The error is of use without the hosts.
+	st, _ := statusAt(ctx, o, o.Addrs[0]) // If the status is unavailable, the caller still gets the original error.
 	var silent, stalled []uint64
 	var parts []string
 	for _, h := range st.GetHosts() {
@@ -63,11 +66,13 @@ func withUnhealthyHosts(ctx context.Context, o client.Options, err error) error 
 	return &unhealthyHostsError{err, strings.Join(parts, "; ")}
 }
 
-// NoteStaleCatalog says on stderr if a list from the catalog may be old. It returns the fleet's status, or nil.
+// NoteStaleCatalog warns on stderr if the contacted host cannot reach a majority of the hosts. That host's copy of the
+// catalog, and so a list of queues, hosts, tenants or tokens, may then be out of date. It returns the fleet's status,
+// or nil if the status is unavailable.
 func (a *App) NoteStaleCatalog(ctx context.Context, c *client.Client) *tierqv1.FleetStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, HostTimeout)
 	defer cancel()
-	st, err := c.FleetStatus(ctx) // The list is of use without the note.
+	st, err := c.FleetStatus(ctx) // A failure only means that the note is left out.
 	if err == nil && isCutOff(st) {
 		a.Note(fmt.Sprintf("host %d cannot reach a majority of the hosts, so its list may be out of date: run "+
 			"`tierq doctor`",
@@ -76,13 +81,15 @@ func (a *App) NoteStaleCatalog(ctx context.Context, c *client.Client) *tierqv1.F
 	return st
 }
 
-// HasLeader says whether a partition's leader is more than a name that its replicas remember.
+// HasLeader reports whether the partition has a current leader. During an election the replicas still report the
+// previous leader, which does not count.
 func HasLeader(p *tierqv1.Partition) bool {
 	return p.LeaderHost != 0 && doctor.QuorumName(p.QuorumState) != "electing"
 }
 
-// FillDataCopies completes what only a partition's leader knows: how many full replicas are in sync. It asks side by side,
-// and no address that is mute. A leader that does not answer leaves the figure at 0.
+// FillDataCopies fills in DataCopies, the number of in-sync full replicas, which only a partition's leader knows. It
+// asks the leaders of q's partitions concurrently, and skips the API addresses in mute. DataCopies stays 0 if a leader
+// does not answer.
 func (a *App) FillDataCopies(ctx context.Context, q *tierqv1.Queue, mute map[string]bool) {
 	led := map[string][]int{}
 	for i, p := range q.Partitions {

@@ -10,19 +10,21 @@ import (
 	"github.com/tierq/tierq/internal/logbuffer"
 )
 
-// hostOutput is stdout and stderr of a command that runs hosts. A reader that is stuck or gone neither blocks nor ends
-// such a command. The hosts' log has a buffer of its own.
+// hostOutput holds the buffers in front of stdout and stderr for a command that runs hosts. With the buffers, a reader
+// of the output that hangs or exits can neither block nor kill the hosts. The hosts' log has a separate buffer.
 type hostOutput struct {
 	out, err *logbuffer.Buffer
 	restore  func()
 }
 
-// BufferOutput puts buffers before the app's outputs, and before the standard logger, which libraries use.
+// BufferOutput replaces Out and Err by buffered writers that never block. It also redirects the standard logger, which
+// libraries use, to the buffered Err. Package main calls it for the commands that run hosts, and calls FlushOutput
+// before the program exits.
 func (a *App) BufferOutput() {
 	o := &hostOutput{restore: func() {}}
 	var stderr io.Writer = a.Screen
 	if a.OwnsProcess {
-		signal.Ignore(syscall.SIGPIPE) // Go ends a program that writes to a stdout or stderr without a reader.
+		signal.Ignore(syscall.SIGPIPE) // By default, Go kills a program that writes to a closed stdout or stderr pipe.
 		o.restore = unblockCrashOutput()
 		stderr = os.Stderr
 	}
@@ -34,12 +36,13 @@ func (a *App) BufferOutput() {
 	a.hostOutput = o
 }
 
-// FlushOutput waits for the last lines, for a bounded time. It does nothing without bufferOutput.
+// FlushOutput waits a limited time for buffered output to be written. It does nothing unless BufferOutput was called.
 func (a *App) FlushOutput() {
 	o := a.hostOutput
 	if o == nil {
 		return
 	}
-	_, _ = o.out.Sync(), o.err.Sync() // A blocked output cannot be told of the failure.
+	// The errors are dropped, because a blocked output leaves no place to report them.
+	_, _ = o.out.Sync(), o.err.Sync()
 	o.restore()
 }

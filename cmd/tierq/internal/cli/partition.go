@@ -6,20 +6,23 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// PartitionFlag is --partition of a command.
+// PartitionFlag is the value of --partition. Number is nil if the flag was not given.
 type PartitionFlag struct{ Number *uint32 }
 
-// Register adds the flag; without it the command means what missing says.
+// Register adds the flag --partition to c. missing is the help text for what the command does without the flag, such as
+// AllPartitions.
 func (f *PartitionFlag) Register(c *cobra.Command, missing string) {
 	c.Flags().Var(f, "partition", "partition number, from 0 (default: "+missing+")")
 }
 
+// These texts are the usual values for the argument missing of Register.
 const (
 	AllPartitions = "all"
 	OnlyPartition = "the only partition; required if the queue has several"
 )
 
-// List is for calls that take at most one.
+// List returns the given partition as a slice of one element, or nil without the flag. The slice fits client methods
+// that take an optional partition as a variadic argument.
 func (f *PartitionFlag) List() []uint32 {
 	if f.Number == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 )
 
-// progress draws one line on a terminal, over itself, until it is stopped.
+// progress redraws one progress line on a terminal in place, until it is stopped.
 type progress struct {
 	w    io.Writer
 	line func() (done, total int64, text string)
@@ -21,7 +21,9 @@ type progress struct {
 
 const progressEvery = 200 * time.Millisecond
 
-// StartProgress draws on w if w is a terminal, or if force is set; the returned function ends it and cleans the line.
+// StartProgress starts to draw a progress line on w, and calls line for the current numbers and text before each
+// redraw. It draws nothing unless w is a terminal or force is set. The returned function stops the drawing, and ends
+// the line.
 func StartProgress(w io.Writer, force bool, line func() (done, total int64, text string)) func() {
 	if !force && !IsTerminal(w) {
 		return func() {}
@@ -56,7 +58,7 @@ func (p *progress) draw() {
 	fmt.Fprintf(p.w, "\r\x1b[K%s%s", bar(done, total), strings.Map(Printable, text))
 }
 
-// bar draws how much of total is done; without a total, nothing.
+// bar returns a progress bar with the percentage of total that is done. It returns "" if the total is unknown.
 func bar(done, total int64) string {
 	const width = 30
 	if total <= 0 {
@@ -66,7 +68,8 @@ func bar(done, total int64) string {
 	return fmt.Sprintf("[%s%s] %3d%% ", strings.Repeat("=", n), strings.Repeat(" ", width-n), min(done, total)*100/total)
 }
 
-// IsTerminal takes a reader or a writer. /dev/null is a character device too, so the file's mode does not tell.
+// IsTerminal reports whether stream, a reader or a writer, is a terminal. Checking the file's mode for a character
+// device would not be enough, because /dev/null is one too.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

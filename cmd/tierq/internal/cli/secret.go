@@ -6,15 +6,19 @@ import (
 	"os"
 )
 
-// WarnIfReadable says on stderr that a token or key file can be read by its group or by everybody.
+// WarnIfReadable prints a warning on stderr if the file at path, which holds a token or a key, is readable by its group
+// or by all users. flag is the flag that named the file.
 func (a *App) WarnIfReadable(flag, path string) {
 	if info, err := os.Stat(path); err == nil && readableByOthers(info) {
 		a.Note(fmt.Sprintf("warning: other users can read the file of %s: run `chmod 600 %s`", flag, path))
 	}
 }
 
-// IssueToken gets a new token from issue, and returns what to show: the token, or with a path the place where it is.
-// The file must be new, so no link is followed. It is made first, so that no token is issued only to be lost.
+// IssueToken calls issue to create a token, and returns the text to show to the user. If path is empty, that text is
+// the token itself. Otherwise IssueToken writes the token to a new file at path, and the text names the file.
+//
+// The file must not exist yet, so that no symbolic link is followed. It is created before issue is called, so that a
+// bad path cannot cause a token to be issued and then lost.
 func (a *App) IssueToken(path string, issue func() (string, error)) (shown string, err error) {
 	if path == "" {
 		a.warnIfOutputReadable()
@@ -29,7 +33,8 @@ func (a *App) IssueToken(path string, issue func() (string, error)) (shown strin
 		_, err = f.WriteString(token + "\n")
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(path)) // the file would stand in the way of the next attempt
+		// Remove the file, because the next attempt would refuse a file that exists.
+		return "", errors.Join(err, os.Remove(path))
 	}
 	return "in " + path, nil
 }

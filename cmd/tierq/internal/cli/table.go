@@ -15,14 +15,16 @@ import (
 	"github.com/tierq/tierq/node/notation"
 )
 
-// Table is an answer in rows: columns in capitals for people, a JSON array of objects with the columns in lower case for
-// scripts. Names and order of the columns are frozen: new ones come at the end.
+// Table is the result of a command, in rows. As text it has aligned columns under upper-case headers. With --json it is
+// an array of objects whose keys are the headers in lower case. Scripts depend on the names and the order of the
+// columns, so new columns must be added at the end.
 type Table struct {
 	Columns []string
 	Rows    [][]any
-	// extras are the fields that only JSON has, by the number of their row.
+	// extras holds the fields that appear only in JSON, by row index.
 	extras map[int][]field
-	// Terminal is nil if a person gets the same columns as a script.
+	// Terminal reorders, renames or hides columns on a terminal. If it is nil, a terminal shows the same columns as a
+	// pipe.
 	Terminal *TerminalView
 }
 
@@ -31,11 +33,13 @@ type field struct {
 	value any
 }
 
-// WideID is a number that its owner may choose from all 64 bits. JavaScript and jq round numbers above 2^53, so its
-// JSON has a second field, NAME_string. Any other number gets that field once it is so large.
+// WideID marks a cell as a number that may use all 64 bits, such as a producer id. JavaScript and jq round numbers
+// above 2^53, so the JSON output repeats the value as a string in a second field, NAME_string. A plain uint64 gets that
+// field only if its value is that large.
 type WideID uint64
 
-// AddJSONField adds a field to the JSON of the last row, if there is one.
+// AddJSONField adds a field to the last row that appears only in the JSON output. It has no effect on a table without
+// rows.
 func (t *Table) AddJSONField(name string, value any) {
 	if t.extras == nil {
 		t.extras = map[int][]field{}
@@ -44,11 +48,13 @@ func (t *Table) AddJSONField(name string, value any) {
 	t.extras[last] = append(t.extras[last], field{name, value})
 }
 
+// NewTable returns an empty table with the given column headers, which are written in upper case.
 func NewTable(columns ...string) *Table { return &Table{Columns: columns} }
 
+// AddRow appends a row with one value for each column.
 func (t *Table) AddRow(values ...any) { t.Rows = append(t.Rows, values) }
 
-// Print writes the table as --json asks.
+// Print writes the table to stdout: as a JSON array with --json, and otherwise as aligned text.
 func (a *App) Print(t *Table) error {
 	if a.JSON {
 		return t.WriteJSON(a.Out)
@@ -56,7 +62,7 @@ func (a *App) Print(t *Table) error {
 	return a.forTerminal(t).WriteText(a.Out)
 }
 
-// PrintOne writes a table of one row; its JSON is one object.
+// PrintOne writes a table with a single row to stdout. With --json it writes one object instead of an array.
 func (a *App) PrintOne(t *Table) error {
 	if a.JSON {
 		b, err := t.JSONObject(0)
@@ -69,7 +75,8 @@ func (a *App) PrintOne(t *Table) error {
 	return a.forTerminal(t).WriteText(a.Out)
 }
 
-// PrintVertical is printOne for a row that is too wide for a terminal: a person gets one column a line.
+// PrintVertical is like PrintOne, for a row that is too wide for a terminal. On a terminal it prints each column as its
+// own line of name and value.
 func (a *App) PrintVertical(t *Table) error {
 	if a.JSON || !a.OutIsTerminal {
 		return a.PrintOne(t)
@@ -81,7 +88,8 @@ func (a *App) PrintVertical(t *Table) error {
 	return turned.WriteText(a.Out)
 }
 
-// readable adds the spelling of a flag to milliseconds and bytes.
+// readable formats a cell for PrintVertical. For a large value in a column of milliseconds or bytes, it appends the
+// form that a flag accepts, as in "60000 (1m)".
 func readable(column string, v any) string {
 	text := Cell(v)
 	n, err := strconv.ParseUint(text, 10, 64)
@@ -95,6 +103,7 @@ func readable(column string, v any) string {
 	return text
 }
 
+// WriteText writes the table to w as aligned text. It ignores t.Terminal.
 func (t *Table) WriteText(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	shown := t.shownColumns()
@@ -111,7 +120,8 @@ func (t *Table) WriteText(w io.Writer) error {
 	return tw.Flush()
 }
 
-// shownColumns leaves out a last column TENANT that no row fills, as with an older host or backup.
+// shownColumns returns how many columns the text output has. It leaves out a last column TENANT if that is empty in
+// every row, which happens with data from an older host or backup.
 func (t *Table) shownColumns() int {
 	last := len(t.Columns) - 1
 	if t.Columns[last] == "TENANT" && !slices.ContainsFunc(t.Rows, func(row []any) bool { return row[last] != "" }) {
@@ -120,7 +130,8 @@ func (t *Table) shownColumns() int {
 	return len(t.Columns)
 }
 
-// Cell prints a value in a line; nothing shows as a dash, so that columns can be counted.
+// Cell formats a value for a text table, on one line and without control characters. An empty value becomes "-", so
+// that a script can split a row at spaces and still count the columns.
 func Cell(v any) string {
 	s := ""
 	switch v := v.(type) {
@@ -152,6 +163,7 @@ func trimFloat(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
+// WriteJSON writes the table to w as a JSON array on one line.
 func (t *Table) WriteJSON(w io.Writer) error {
 	b, err := t.JSONArray()
 	if err != nil {
@@ -161,7 +173,7 @@ func (t *Table) WriteJSON(w io.Writer) error {
 	return err
 }
 
-// JSONArray is the rows as JSON.
+// JSONArray returns the rows as a JSON array of objects.
 func (t *Table) JSONArray() (json.RawMessage, error) {
 	var b strings.Builder
 	b.WriteByte('[')
@@ -179,7 +191,7 @@ func (t *Table) JSONArray() (json.RawMessage, error) {
 	return json.RawMessage(b.String()), nil
 }
 
-// JSONObject is one row as JSON, its keys in the columns' order.
+// JSONObject returns row i as a JSON object whose keys are in the order of the columns.
 func (t *Table) JSONObject(i int) (json.RawMessage, error) {
 	var b strings.Builder
 	b.WriteByte('{')
@@ -197,13 +209,13 @@ func (t *Table) JSONObject(i int) (json.RawMessage, error) {
 	return json.RawMessage(b.String()), nil
 }
 
-// fields are the columns of one row, and behind them what only JSON has.
+// fields returns the JSON fields of row i: first the columns, and then the fields that appear only in JSON.
 func (t *Table) fields(i int) []field {
 	var fields, wide []field
 	for k, c := range t.Columns {
 		name, v := strings.ToLower(c), t.Rows[i][k]
 		if k == len(t.Columns)-1 && c == "TENANT" && v == "" {
-			break // the row is of no tenant
+			break // A row without a tenant gets no field "tenant".
 		}
 		fields = append(fields, field{name, v})
 		_, isWide := v.(WideID)
@@ -214,7 +226,8 @@ func (t *Table) fields(i int) []field {
 	return slices.Concat(fields, wide, t.extras[i])
 }
 
-// AddColumnIfUsed adds a column to a table with a row for each item, unless all its cells would be zero.
+// AddColumnIfUsed appends a column to t, which must have one row for each item. cell returns an item's value. The
+// column is left out if every value is zero.
 func AddColumnIfUsed[Item any, Cell comparable](t *Table, column string, items []Item, cell func(Item) Cell) {
 	var zero Cell
 	if !slices.ContainsFunc(items, func(item Item) bool { return cell(item) != zero }) {
@@ -226,7 +239,8 @@ func AddColumnIfUsed[Item any, Cell comparable](t *Table, column string, items [
 	}
 }
 
-// Timestamp is a time of the fleet's; none is the zero time.
+// Timestamp converts Unix milliseconds from the API to a time in UTC. The value 0 means "not set", and gives the zero
+// time, which a text table shows as "-".
 func Timestamp(ms uint64) time.Time {
 	if ms == 0 {
 		return time.Time{}
@@ -234,6 +248,7 @@ func Timestamp(ms uint64) time.Time {
 	return time.UnixMilli(int64(ms)).UTC()
 }
 
+// FormatMillis formats milliseconds in the notation that duration flags accept, such as 30s.
 func FormatMillis(ms uint64) string {
 	if ms > math.MaxInt64/uint64(time.Millisecond) {
 		return strconv.FormatUint(ms, 10) + "ms"
@@ -241,4 +256,5 @@ func FormatMillis(ms uint64) string {
 	return notation.FormatDuration(time.Duration(ms) * time.Millisecond)
 }
 
+// TwoDecimals truncates v to two decimal places, for a rate or a ratio in a table.
 func TwoDecimals(v float64) float64 { return float64(int64(v*100)) / 100 }

@@ -2,15 +2,17 @@ package cli
 
 import "slices"
 
-// TerminalView is how a table differs for a person. Pipes and JSON keep the frozen names and order of the columns.
+// TerminalView describes how a table is rearranged on a terminal. Pipes and JSON always get the table's own column
+// names and order, because scripts depend on them.
 type TerminalView struct {
-	// First are the columns that come first, in this order. The table may lack some.
+	// First lists the columns to show first, in this order. A name that the table does not have is ignored.
 	First []string
-	// Headers replace the names of columns. The header "" hides its column.
+	// Headers maps a column's name to the header that a terminal shows instead. An empty header hides the column.
 	Headers map[string]string
 }
 
-// forTerminal returns the table as a terminal shows it, or the table itself for a script.
+// forTerminal returns a copy of t that is rearranged according to t.Terminal. It returns t itself if the output is
+// JSON, or is not a terminal.
 func (a *App) forTerminal(t *Table) *Table {
 	if a.JSON || !a.OutIsTerminal || t.Terminal == nil {
 		return t

@@ -8,14 +8,14 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// ForTenant returns the program as it would be with --tenant.
+// ForTenant returns a copy of the App that behaves as if --tenant had been given with this value.
 func (a *App) ForTenant(tenant string) *App {
 	other := *a
 	other.Tenant = tenant
 	return &other
 }
 
-// tenantError says in which tenant a command for the whole fleet has failed.
+// tenantError wraps an error with the tenant in which it occurred, for commands that work through several tenants.
 type tenantError struct {
 	tenant string
 	err    error
@@ -24,7 +24,8 @@ type tenantError struct {
 func (e *tenantError) Error() string { return fmt.Sprintf("tenant %s: %v", e.tenant, e.err) }
 func (e *tenantError) Unwrap() error { return e.err }
 
-// WrapTenantError adds the tenant to an error, unless the user knows it.
+// WrapTenantError adds the tenant's name to err. It returns err unchanged if the name would tell the user nothing new:
+// if it is empty, the default tenant, or the value of --tenant.
 func (a *App) WrapTenantError(tenant string, err error) error {
 	if err == nil || tenant == "" || tenant == a.Tenant || tenant == backup.DefaultTenant {
 		return err
@@ -32,14 +33,17 @@ func (a *App) WrapTenantError(tenant string, err error) error {
 	return &tenantError{tenant, err}
 }
 
-// CheckTenant refuses an unknown --tenant, for the commands whose own calls a host answers for any name.
+// CheckTenant returns an error if --tenant names a tenant that does not exist. Commands such as `status` need this
+// check, because their own API calls succeed with any tenant name.
 func (a *App) CheckTenant(ctx context.Context, c *client.Client) error {
 	if a.Tenant == "" {
 		return nil
 	}
 	st, err := c.FleetStatus(ctx)
 	if err == nil && st.Tenant != "" && st.Tenant != a.Tenant {
-		_, err = c.LookUpQueue(ctx, "") // refused, unless the tenant is so new that the host had not heard of it
+		// The host does not know the tenant, so this call fetches the proper error. It succeeds only if the tenant was
+		// created so recently that the host had not heard of it.
+		_, err = c.LookUpQueue(ctx, "")
 	}
 	return err
 }

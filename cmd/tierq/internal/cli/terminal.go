@@ -9,11 +9,13 @@ import (
 	"github.com/tierq/tierq/internal/escape"
 )
 
-// isUnsafe says whether a character can command a terminal, break a line, hide, or change the order in which a line is
-// shown. The two joiners stay, because some scripts and emoji are spelled with them.
+// isUnsafe reports whether r is unsafe to print: it could control the terminal, break the line, be invisible, or
+// reorder the displayed text. The two zero-width joiners count as safe, because some writing systems and emoji need
+// them.
 func isUnsafe(r rune) bool { return escape.Hidden(r) && !unicode.Is(unicode.Join_Control, r) }
 
-// Printable is for strings.Map, which also replaces bytes that are not UTF-8.
+// Printable returns a space for a character that is unsafe to print, and otherwise r. It is meant for strings.Map,
+// which also replaces invalid UTF-8.
 func Printable(r rune) rune {
 	if isUnsafe(r) {
 		return ' '
@@ -21,7 +23,7 @@ func Printable(r rune) rune {
 	return r
 }
 
-// PlainText makes a text printable, but keeps its line ends and tabs.
+// PlainText replaces the characters in text that are unsafe to print by spaces. It keeps line feeds and tabs.
 func PlainText(text []byte) []byte {
 	return bytes.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' {
@@ -31,7 +33,8 @@ func PlainText(text []byte) []byte {
 	}, text)
 }
 
-// filtered passes each write through plainLines or visible.JSON. A write must not end within a character.
+// filtered is a writer that passes each write through a filter, either PlainText or escape.JSON. A write must not end
+// in the middle of a character.
 type filtered struct {
 	w      io.Writer
 	filter func([]byte) []byte
@@ -52,7 +55,7 @@ func (f filtered) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// lockedWriter lets notes and the progress line share stderr.
+// lockedWriter serializes writes with a mutex, so that notes and the progress line can share stderr.
 type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer

@@ -22,7 +22,8 @@ func Arguments(c *cobra.Command) []string {
 	return words
 }
 
-// ArgumentBounds returns the names of the arguments that c requires, and how many arguments c takes at most.
+// ArgumentBounds reads c's usage line, and returns the names of the required arguments and the maximum number of
+// arguments.
 func ArgumentBounds(c *cobra.Command) (required []string, most int) {
 	words := Arguments(c)
 	most = len(words)
@@ -37,9 +38,9 @@ func ArgumentBounds(c *cobra.Command) (required []string, most int) {
 	return required, most
 }
 
-// FollowUsage makes c take the arguments of its usage line, so c.Args only needs to check their values. A GROUP of that
-// line may also be given as --group. The command finds the group in the flag, and also in its arguments if the line
-// requires one.
+// FollowUsage makes c check the number of its arguments against its usage line, so c.Args only needs to check their
+// values. It also lets the user give a GROUP argument as --group. Whichever form the user chose, the command finds the
+// group in the flag, and also in its arguments if the usage line requires GROUP.
 func FollowUsage(c *cobra.Command) {
 	if c.HasSubCommands() {
 		return
@@ -61,12 +62,13 @@ func FollowUsage(c *cobra.Command) {
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		args, _ = SplitCommand(c, args)
-		args, _ = PlaceGroup(c, args) // Args has reported any error.
+		args, _ = PlaceGroup(c, args) // c.Args has already reported any error.
 		return withGroupHint(c, args, run(c, args))
 	}
 }
 
-// SplitCommand separates c's own arguments from the words after --, if c's usage line takes a command there.
+// SplitCommand separates c's own arguments from the command after "--", as in `tierq work QUEUE -- python job.py`. If
+// c's usage line has no "-- COMMAND", all arguments are c's own.
 func SplitCommand(c *cobra.Command, args []string) (own, command []string) {
 	if at := c.ArgsLenAtDash(); at >= 0 && strings.Contains(c.Use, "-- COMMAND") {
 		return args[:at], args[at:]
@@ -85,11 +87,13 @@ func checkCount(c *cobra.Command, args []string) error {
 	return nil
 }
 
+// WrongArguments returns a usage error with the formatted message, followed by c's usage line.
 func WrongArguments(c *cobra.Command, format string, args ...any) error {
 	return cli.Usagef("%s (usage: %s)", fmt.Sprintf(format, args...), strings.TrimSuffix(c.UseLine(), " [flags]"))
 }
 
-// PlaceGroup copies a group from the arguments to --group, or from there to the returned arguments.
+// PlaceGroup reconciles the two ways to name a group. A GROUP argument is copied to --group. The value of --group is
+// inserted into the returned arguments if the usage line requires GROUP. Two different groups are a usage error.
 func PlaceGroup(c *cobra.Command, args []string) ([]string, error) {
 	flag := c.Flags().Lookup("group")
 	switch {
@@ -102,7 +106,8 @@ func PlaceGroup(c *cobra.Command, args []string) ([]string, error) {
 	}
 	group := flag.Value.String()
 	required, most := ArgumentBounds(c)
-	// The arguments that follow GROUP are numbers. A group's name may be a number too, and then the count decides.
+	// Decide whether the second argument is the group. Arguments after GROUP are always numbers, so a word must be the
+	// group. A group's name can be a number too, and in that case the number of arguments decides.
 	isGroup := len(args) > 1 &&
 		(!IsNumber(args[1]) || len(args) >= most || args[1] == group && len(args) >= len(required))
 	switch {
@@ -115,7 +120,8 @@ func PlaceGroup(c *cobra.Command, args []string) ([]string, error) {
 	return slices.Insert(slices.Clone(args), 1, group), nil
 }
 
-// withGroupHint adds to a refusal if a name stands in the place of a number, and c takes its group only as a flag.
+// withGroupHint adds a hint about --group to a usage error. It does so if the user seems to have typed a group's name
+// where c expects an address or an id, because such a command accepts its group only as a flag.
 func withGroupHint(c *cobra.Command, args []string, err error) error {
 	what, flag := Placeholder(c, 1), c.Flags().Lookup("group")
 	if _, wrong := errors.AsType[*cli.UsageError](err); !wrong || flag == nil || flag.Changed || len(args) < 2 ||
@@ -125,7 +131,9 @@ func withGroupHint(c *cobra.Command, args []string, err error) error {
 	return cli.Usagef("%v (to name a group here, use --group %s)", err, args[1])
 }
 
-// Placeholder returns what argument i of c is: "queue" for QUEUE[/PARTITION], and for the NAME of `queue delete`.
+// Placeholder returns the kind of c's argument number i, from 0, which is its name in the usage line in lower case. For
+// example, QUEUE[/PARTITION] gives "queue". NAME gives the name of the parent command, so the NAME of `queue delete`
+// also gives "queue". The result is "" if c has no such argument.
 func Placeholder(c *cobra.Command, i int) string {
 	for at, word := range Arguments(c) {
 		if at < i && !strings.Contains(word, "...") {

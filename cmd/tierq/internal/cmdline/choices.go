@@ -11,13 +11,14 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// anyCase is the value of a flag that takes one of a few words, or a list of them. It takes the words in any case.
+// anyCase wraps the value of a flag that takes one of a few words, or a list of them, so that the flag accepts the
+// words in upper or lower case.
 type anyCase struct {
 	pflag.Value
 	words []string
 }
 
-// acceptAnyCase wraps the value of a flag that names a choice.
+// acceptAnyCase makes f case-insensitive if it is a flag with a fixed set of words. Other flags stay unchanged.
 func acceptAnyCase(f *pflag.Flag) {
 	words := FlagWords[f.Name]
 	if f.Name == "admin" {
@@ -27,11 +28,12 @@ func acceptAnyCase(f *pflag.Flag) {
 		return
 	}
 	if f.Value = (anyCase{f.Value, words}); f.DefValue == "[]" {
-		f.DefValue = "" // The help leaves an empty default out, but pflag knows "[]" only for its own types.
+		f.DefValue = "" // The help should not show an empty default, but pflag hides "[]" only for its own types.
 	}
 }
 
-// Set implements pflag.Value. Any other text stays as it is typed, for the command's refusal.
+// Set implements pflag.Value. It converts known words to lower case. Other text is passed on as typed, so that the
+// command's error quotes what the user wrote.
 func (v anyCase) Set(text string) error {
 	items := strings.Split(text, ",")
 	for i, item := range items {
@@ -42,7 +44,7 @@ func (v anyCase) Set(text string) error {
 	return v.Value.Set(strings.Join(items, ","))
 }
 
-// FlagWords are the values of the flags that take one of a few words.
+// FlagWords maps the name of each flag that takes one of a few words to those words. Shell completion offers them.
 var FlagWords = withOptionWords(map[string][]string{
 	"hold":   {"key", "group"},
 	"missed": definitions.MissedWords,
@@ -53,7 +55,8 @@ var FlagWords = withOptionWords(map[string][]string{
 	"log":    {"debug", "info", "warn", "error"},
 })
 
-// withOptionWords adds the values of the options that are choices, by their flags.
+// withOptionWords adds the options of queues and groups that take one of a few words to the map, by flag name, and
+// returns the map.
 func withOptionWords(words map[string][]string) map[string][]string {
 	for _, o := range slices.Concat(option.InColumnOrder(&tierqv1.QueueOptions{}),
 		option.InColumnOrder(&tierqv1.GroupConfig{})) {

@@ -10,11 +10,12 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// QueueFlags take the name of a queue, or the beginning of a name.
+// QueueFlags lists the flags whose value is a queue's name or a prefix of a name, and so may begin with TENANT/.
 var QueueFlags = []string{"queue", "as", "dead-letter-queue", "prefix"}
 
-// moveTenants lets c take a queue as TENANT/QUEUE, which is how the doctor, the console and the metrics print it. It
-// moves the tenants out of args, in place, and out of the flags, to --tenant.
+// moveTenants lets c accept a queue as TENANT/QUEUE, the form that the doctor, the console and the metrics print. It
+// strips the tenant from the arguments, which it changes in place, and from the flags. It then sets --tenant to that
+// tenant.
 func moveTenants(c *cobra.Command, args []string) error {
 	own := fullNames{cmd: c, flag: c.Flags().Lookup("tenant")}
 	saved := fullNames{cmd: c, flag: c.Flags().Lookup("from-tenant")}
@@ -29,7 +30,8 @@ func moveTenants(c *cobra.Command, args []string) error {
 		if f == nil || !f.Changed {
 			continue
 		}
-		if name == "queue" && saved.flag != nil { // The queue of a backup.
+		if name == "queue" && saved.flag != nil {
+			// In a restore, --queue names a queue in the backup, so its tenant goes to --from-tenant.
 			names = &saved
 		}
 		if err := names.takeFlag(f); err != nil {
@@ -39,16 +41,19 @@ func moveTenants(c *cobra.Command, args []string) error {
 	return cmp.Or(own.setTenantFlag(), saved.setTenantFlag())
 }
 
-// fullNames are the queues of a command line whose tenant one flag holds.
+// fullNames collects the tenant from those queue names of a command line that belong to one tenant flag, either
+// --tenant or --from-tenant.
 type fullNames struct {
 	cmd  *cobra.Command
 	flag *pflag.Flag
-	// The first name with a tenant, and a name without.
+	// full is the first name that had a tenant, and tenant is that tenant. bare is the first name that had none.
 	tenant, full, bare string
 	err                error
 }
 
-// SplitTenant splits TENANT/QUEUE. If c takes partitions, then NAME/NUMBER is a queue and its partition.
+// SplitTenant splits a word of the form TENANT/QUEUE. If the word has no tenant, it returns "" and the word. For a
+// command that accepts QUEUE/PARTITION, a word of the form NAME/NUMBER means a queue and its partition, and so has no
+// tenant.
 func SplitTenant(c *cobra.Command, word string) (tenant, rest string) {
 	tenant, rest, found := strings.Cut(word, "/")
 	if !found || cli.CheckName("", tenant) != nil || takesPartition(c) && IsNumber(rest) {
@@ -59,9 +64,11 @@ func SplitTenant(c *cobra.Command, word string) (tenant, rest string) {
 
 func takesPartition(c *cobra.Command) bool { return strings.Contains(c.Use, "[/PARTITION]") }
 
+// IsNumber reports whether text consists of one or more decimal digits.
 func IsNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
-// take returns a name without its tenant.
+// take strips the tenant from word, records the tenant, and returns the rest. A conflict with an earlier name is stored
+// in n.err.
 func (n *fullNames) take(word string) string {
 	tenant, rest := SplitTenant(n.cmd, word)
 	name, partition, _ := strings.Cut(rest, "/")
@@ -87,12 +94,14 @@ func (n *fullNames) takeFlag(f *pflag.Flag) error {
 		return list.Replace(names)
 	}
 	if f.Name == "dead-letter-queue" && !strings.Contains(f.Value.String(), "/") {
-		return nil // A dead-letter queue is always in its source's tenant.
+		return nil // This name needs no tenant: a dead-letter queue is always in the tenant of its source queue.
 	}
 	return f.Value.Set(n.take(f.Value.String()))
 }
 
-// setTenantFlag sets the flag. A tenant in a name overrides TIERQ_TENANT, but never changes the meaning of another name.
+// setTenantFlag sets the tenant flag to the tenant that the names had. That tenant overrides TIERQ_TENANT. It is a
+// usage error if the user has given the flag with another value, or if another name has no tenant, because that name
+// would silently change its meaning.
 func (n *fullNames) setTenantFlag() error {
 	if n.err != nil || n.tenant == "" || n.tenant == n.flag.Value.String() {
 		return n.err

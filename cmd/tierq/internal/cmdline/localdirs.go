@@ -11,19 +11,22 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// A URL or a remote is a valid relative path, so a command would write a local directory such as s3: and succeed.
+// These patterns detect a URL or a remote that was given as a directory. Such a text is also a valid relative path, so
+// without a check the command would write to a local directory such as "s3:" and report success.
 var (
 	// remotePrefix matches SCHEME://, and the REMOTE: and USER@HOST: of rclone and scp.
 	remotePrefix = regexp.MustCompile(`^[^/]*:`)
-	// timeOfDay matches a name whose first colon is in a time, as in backup-2027-01-02T03:04.
+	// timeOfDay matches a local name whose first colon is part of a time, as in backup-2027-01-02T03:04. Such a name is
+	// not a remote.
 	timeOfDay = regexp.MustCompile(`^(?:[^/:]*[^/:\d])?\d?\d:\d\d(?:$|\D)`)
 )
 
-// directoryFlags name a directory. The value says that the directory holds a host's data. Such a directory is accepted
-// under any name if it exists, so that its host keeps starting.
+// directoryFlags lists the flags that name a directory. The value is true if the directory holds a host's data. An
+// existing data directory is accepted even if its name looks like a remote, so that its host can still start.
 var directoryFlags = map[string]bool{"base": false, "other": false, "data": true, "dir": true}
 
-// CheckDirectories refuses a command line that has a URL or a remote in place of a directory.
+// CheckDirectories returns a usage error if an argument or a flag that must be a local directory is a URL or a remote,
+// such as s3://bucket.
 func CheckDirectories(c *cobra.Command, args []string) (refusal error) {
 	check := func(what, path string) {
 		if refusal == nil && remotePrefix.MatchString(path) && !timeOfDay.MatchString(path) {

@@ -8,7 +8,8 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// Parent makes a command that only has subcommands.
+// Parent returns a command that only groups subcommands, such as `tierq queue`. If it is run without a subcommand, it
+// fails with a usage error that lists the subcommands.
 func Parent(use, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: NoUnknownCommand, RunE: func(c *cobra.Command, _ []string) error {
 		var names []string
@@ -32,7 +33,8 @@ func SetUsualName(c *cobra.Command, name string) {
 	}
 }
 
-// ListedName is how a list of commands shows c.
+// ListedName returns c's name for a list of commands. The name is followed by the alias from SetUsualName, if any, as
+// in "snapshot (backup)".
 func ListedName(c *cobra.Command) string {
 	if usual := c.Annotations[usualNameKey]; usual != "" {
 		return c.Name() + " (" + usual + ")"

@@ -12,7 +12,8 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// NoUnknownCommand is the Args of a command whose arguments can only be mistyped subcommands.
+// NoUnknownCommand is the cobra Args function for a command that takes only subcommands. Any argument must be a
+// mistyped subcommand, so the usage error suggests similar commands.
 func NoUnknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -32,8 +33,9 @@ func commandNames(c *cobra.Command) string {
 	return strings.Join(names, ", ")
 }
 
-// similarCommands returns the commands below c that word may mean. A verb without its noun, as in `tierq create`,
-// finds the commands of the next level. A command of the first level is also found below a noun.
+// similarCommands returns the commands that the user may have meant by typing word after c. Besides near spellings it
+// finds commands on the wrong level: `tierq create` suggests `tierq queue create`, and `tierq queue send` suggests
+// `tierq send`.
 func similarCommands(c *cobra.Command, word string) []string {
 	paths, deeper := map[string]string{}, []string(nil)
 	var names []string
@@ -66,9 +68,10 @@ func similarCommands(c *cobra.Command, word string) []string {
 	return slices.Compact(found)
 }
 
-// similar returns the names that begin with word or are nearest to it. It borrows cobra's search for commands.
+// similar returns the names that begin with word, or have the smallest edit distance to it. It reuses cobra's
+// suggestion search by treating the names as commands.
 func similar(word string, names []string) []string {
-	for i := range len(word) - 1 { // cobra counts two swapped letters as two edits.
+	for i := range len(word) - 1 { // Try swapped neighbours first, because cobra counts a swap as two edits.
 		if swapped := word[:i] + word[i+1:i+2] + word[i:i+1] + word[i+2:]; slices.Contains(names, swapped) {
 			return []string{swapped}
 		}
@@ -77,7 +80,7 @@ func similar(word string, names []string) []string {
 	for _, name := range names {
 		search.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
 	}
-	// Two edits turn any short word into any other.
+	// Allow fewer edits for short words, because two edits turn any short word into any other.
 	for edits := 1; edits <= min(2, len(word)/2); edits++ {
 		search.SuggestionsMinimumDistance = edits
 		if found := search.SuggestionsFor(word); len(found) > 0 {
@@ -94,7 +97,8 @@ func didYouMean(choices []string) string {
 	return " (did you mean " + strings.Join(choices, " or ") + "?)"
 }
 
-// ExplainFlagError is the FlagErrorFunc of all commands.
+// ExplainFlagError is the cobra FlagErrorFunc of all commands. It suggests similar flags for an unknown flag, and
+// shortens the error for an invalid number or duration.
 func ExplainFlagError(c *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		if _, ours := invalid.GetFlag().Value.(withUnits); ours {
@@ -106,16 +110,18 @@ func ExplainFlagError(c *cobra.Command, err error) error {
 		return err
 	}
 	if before := c.Flags().Args(); c.HasSubCommands() && len(before) > 0 {
-		return NoUnknownCommand(c, before) // The flag may be right for the command that was meant.
+		// Report the mistyped subcommand instead, because the flag may be valid for the intended one.
+		return NoUnknownCommand(c, before)
 	}
 	word := unknown.GetSpecifiedName()
-	if letters := unknown.GetSpecifiedShortnames(); letters != "" { // -ttl for --ttl
+	if letters := unknown.GetSpecifiedShortnames(); letters != "" { // The user may have typed -ttl for --ttl.
 		word, _, _ = strings.Cut(letters, "=")
 	}
 	return fmt.Errorf("%w%s", err, didYouMean(similarFlags(c, word)))
 }
 
-// similarFlags returns the flags of c that word may mean. Failing a near miss, those are the flags that contain it.
+// similarFlags returns the flags of c that the user may have meant by word. It prefers near spellings, and otherwise
+// returns the flags whose names contain word.
 func similarFlags(c *cobra.Command, word string) []string {
 	var names []string
 	c.Flags().VisitAll(func(f *pflag.Flag) {

@@ -19,15 +19,16 @@ func WrapFlags(c *cobra.Command) {
 	c.PersistentFlags().VisitAll(acceptUnits)
 }
 
-// withUnits is the value of a duration, size or count flag. It takes whatever pflag's own value takes, and also the
-// spellings of package notation. The flag keeps its type in the help.
+// withUnits wraps the value of a duration, size or count flag. It accepts everything that pflag's own value accepts,
+// and also the forms of package notation, such as 7d or 10GiB. The help still shows the flag's original type.
 type withUnits struct {
 	pflag.Value
-	// plain rewrites one value as pflag wants it.
+	// plain converts one value with a unit to the form that pflag can parse.
 	plain func(string) (string, error)
 }
 
-// acceptUnits wraps the value of a duration or integer flag. The flag's name says what an integer counts.
+// acceptUnits makes f accept units if it is a duration or integer flag. For an integer, the flag's name determines the
+// allowed units, such as sizes for --max-bytes.
 func acceptUnits(f *pflag.Flag) {
 	if _, done := f.Value.(withUnits); done {
 		return
@@ -41,7 +42,7 @@ func acceptUnits(f *pflag.Flag) {
 		f.Value = withUnits{f.Value, plainNumber(f.Name)}
 	}
 	if f.DefValue == "0s" {
-		f.DefValue = "0" // The help leaves a zero default out, but pflag knows "0s" only for its own type.
+		f.DefValue = "0" // The help should not show a zero default, but pflag hides "0s" only for its own type.
 	}
 }
 

@@ -12,13 +12,14 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// InColumnOrder returns the options of a queue or of a group in the order of their columns.
+// InColumnOrder returns the definitions of the options in m, sorted by their position in a table. m is a *QueueOptions
+// or a *GroupConfig.
 func InColumnOrder(m proto.Message) []*definitions.Option {
 	return slices.SortedFunc(slices.Values(definitions.OptionsOf(m)),
 		func(a, b *definitions.Option) int { return a.Place - b.Place })
 }
 
-// AddColumns adds a column for each option of m to a table of one row.
+// AddColumns appends a column for each option in m to t, which must have exactly one row. It returns t.
 func AddColumns(t *cli.Table, m proto.Message) *cli.Table {
 	for _, o := range InColumnOrder(m) {
 		t.Columns, t.Rows[0] = append(t.Columns, o.Column), append(t.Rows[0], optionCell(o, m))

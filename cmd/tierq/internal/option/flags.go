@@ -17,20 +17,23 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// Flags are the flags that the table of options gives a create or a configure. M is the message of the options.
+// Flags holds the option flags of a `create` or `configure` command. M is the protobuf message that holds the options,
+// *QueueOptions or *GroupConfig. The zero value is ready for Register.
 type Flags[M proto.Message] struct {
 	flags []optionFlag
-	// Values holds the values of the given flags, after check.
+	// Values holds the values of the flags that the user has given. Check sets it.
 	Values M
 }
 
 type optionFlag struct {
 	*definitions.Option
 	flag *pflag.Flag
-	// variable is the pointer that pflag fills.
+	// variable is the pointer in which pflag stores the parsed value.
 	variable any
 }
 
+// Register adds a flag to c for each option that the command can set. A command named "create" gets the help texts for
+// creation, and any other command gets those for a change.
 func (f *Flags[M]) Register(c *cobra.Command) {
 	for _, o := range InColumnOrder(f.Values) {
 		help := o.Help.Configure
@@ -44,7 +47,8 @@ func (f *Flags[M]) Register(c *cobra.Command) {
 	}
 }
 
-// defineFlag returns the variable of the new flag.
+// defineFlag defines the flag for option o in set, with a type that fits the option. It returns the pointer in which
+// pflag stores the value.
 func defineFlag(set *pflag.FlagSet, o *definitions.Option, help string) any {
 	switch name, kind := o.Flag(), o.Descriptor().Kind(); {
 	case o.Unit == definitions.Millis && o.Descriptor().IsList():
@@ -71,7 +75,7 @@ func defineFlag(set *pflag.FlagSet, o *definitions.Option, help string) any {
 	panic("BUG: no kind of flag fits the option " + o.Field)
 }
 
-// listOrNone is the value of a list flag that takes the empty text for the empty list.
+// listOrNone wraps the value of a list flag, so that an empty text sets an empty list, as in --delays "".
 type listOrNone struct{ pflag.Value }
 
 func (l listOrNone) Set(text string) error {
@@ -81,7 +85,8 @@ func (l listOrNone) Set(text string) error {
 	return l.Value.Set(text)
 }
 
-// Check reads the given flags, and refuses values that no host takes.
+// Check parses the flags that the user has given into f.Values. It returns a usage error for a value that no host would
+// accept.
 func (f *Flags[M]) Check() error {
 	f.Values = f.Values.ProtoReflect().New().Interface().(M)
 	for _, o := range f.flags {
@@ -101,7 +106,7 @@ func (f *Flags[M]) Check() error {
 	return nil
 }
 
-// read returns a flag's value as Option.Set takes it.
+// read validates a flag's value, and converts it to the type that Option.Set expects.
 func (f *Flags[M]) read(o optionFlag) (any, error) {
 	switch v := o.variable.(type) {
 	case *time.Duration:
@@ -138,7 +143,8 @@ func (f *Flags[M]) read(o optionFlag) (any, error) {
 	return reflect.ValueOf(o.variable).Elem().Interface(), nil
 }
 
-// thousandths converts a factor or a percentage.
+// thousandths converts a factor or a percentage to the thousandths that the API uses. scale is 1000 for a factor, and
+// 10 for a percentage.
 func (f *Flags[M]) thousandths(n, scale float64) (any, error) {
 	if !(n >= 0 && n <= 100) {
 		return nil, cli.Usagef("%s must be 1 to 100, and %s 0 to 100",
@@ -147,7 +153,8 @@ func (f *Flags[M]) thousandths(n, scale float64) (any, error) {
 	return uint32(math.Round(n * scale)), nil
 }
 
-// named lists the flags that take one value of a unit, as in "--a, --b and --c".
+// named returns the names of the single-valued flags that have the given unit, for an error message, as in "--a, --b
+// and --c".
 func (f *Flags[M]) named(unit definitions.Unit) string {
 	var names []string
 	for _, o := range f.flags {
@@ -161,12 +168,13 @@ func (f *Flags[M]) named(unit definitions.Unit) string {
 	return strings.Join(names, "")
 }
 
-// given reports whether the command line has the flag of a field of the API.
+// given reports whether the user has given the flag for an option. field is the option's name in the API, such as
+// "backoff_cap_ms".
 func (f *Flags[M]) given(field string) bool {
 	return slices.ContainsFunc(f.flags, func(o optionFlag) bool { return o.Field == field && o.flag.Changed })
 }
 
-// Apply sets the options whose flags were given. Call check before.
+// Apply copies the options whose flags were given into m, and leaves the other options unchanged. Call Check first.
 func (f *Flags[M]) Apply(m M) {
 	for _, o := range f.flags {
 		if o.flag.Changed {

@@ -10,7 +10,8 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// jsonMessage is one line of --output json. A body that is not UTF-8 is in body_base64.
+// jsonMessage is a received message as --output json prints it, one on each line. A body that is not valid UTF-8
+// appears in body_base64 instead of body.
 type jsonMessage struct {
 	Address    uint64       `json:"address"`
 	Receipt    string       `json:"receipt"`
@@ -20,12 +21,12 @@ type jsonMessage struct {
 	Headers    []jsonHeader `json:"headers,omitempty"`
 	Body       *string      `json:"body,omitempty"`
 	BodyBase64 []byte       `json:"body_base64,omitempty"`
-	// Of a message that has been delivered before.
+	// FirstDelivered, LastFailure and Round are set only for a message that has been delivered before.
 	FirstDelivered string `json:"first_delivered,omitempty"`
 	LastFailure    string `json:"last_failure,omitempty"`
 	Round          uint32 `json:"round,omitempty"`
 	Partition      uint32 `json:"partition,omitempty"`
-	// KeyText is the key again, if that is UTF-8.
+	// KeyText repeats the key as a string, if the key is valid UTF-8.
 	KeyText  *string `json:"key,omitempty"`
 	Priority uint8   `json:"priority,omitempty"`
 }
@@ -33,13 +34,14 @@ type jsonMessage struct {
 type jsonHeader struct {
 	Name  string `json:"name"`
 	Value []byte `json:"value_base64"`
-	// Text is the value again, if that is UTF-8.
+	// Text repeats the header's value as a string, if the value is valid UTF-8.
 	Text *string `json:"value,omitempty"`
 }
 
 func newJSONHeader(name string, value []byte) jsonHeader {
 	text, _ := jsonBody(value)
-	return jsonHeader{name, append([]byte{}, value...), text} // nil would be null
+	// The copy is never nil, so that an empty value is encoded as "" instead of null.
+	return jsonHeader{name, append([]byte{}, value...), text}
 }
 
 // WriteDelivery writes one received message to out, as one line. format is "body" for the bare body, or "json". A

@@ -10,13 +10,16 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// StateColumns are the states that the frozen columns of a group lack.
+// StateColumns names the columns that AddStateColumns appends. The remaining states, IN_FLIGHT and DEAD, are among the
+// earlier columns of a group's table, whose order scripts depend on.
 var StateColumns = []string{"READY", "IN_BACKOFF", "DELAYED", "BLOCKED"}
 
-// StatesInOrder are the columns of an account in the order of a message's life.
+// StatesInOrder names the columns of all six message states, in the order in which a terminal shows them. The order
+// follows the life of a message.
 var StatesInOrder = []string{"READY", "IN_FLIGHT", "IN_BACKOFF", "DELAYED", "BLOCKED", "DEAD"}
 
-// StateCells are empty if the host has told no account.
+// StateCells returns a group's values for StateColumns. The cells are empty if a is nil, which means that the host has
+// not reported the group's states.
 func StateCells(a *tierqv1.GroupAccount) []any {
 	if a == nil {
 		return make([]any, len(StateColumns))
@@ -24,8 +27,8 @@ func StateCells(a *tierqv1.GroupAccount) []any {
 	return []any{a.Ready, a.Retrying, a.Delayed, a.Blocked}
 }
 
-// AddStateColumns completes a table that has a row for each of the groups. On a terminal the states follow the columns
-// that before names.
+// AddStateColumns appends the counts of messages by state to a table with one row for each group. On a terminal, the
+// columns named in before come first, and the states follow them.
 func AddStateColumns(t *cli.Table, groups []*tierqv1.Group, before ...string) {
 	t.Columns = append(t.Columns, StateColumns...)
 	accounts := make([]*tierqv1.GroupAccount, len(groups))
@@ -39,7 +42,8 @@ func AddStateColumns(t *cli.Table, groups []*tierqv1.Group, before ...string) {
 	}
 }
 
-// AddDispatchColumns adds the columns THROTTLED and BY_PRIORITY to a table with a row for each account.
+// AddDispatchColumns appends the columns THROTTLED and BY_PRIORITY to a table with one row for each element of
+// accounts. Each column is left out if no group has such messages.
 func AddDispatchColumns(t *cli.Table, accounts []*tierqv1.GroupAccount) {
 	cli.AddColumnIfUsed(t, "THROTTLED", accounts, (*tierqv1.GroupAccount).GetThrottled)
 	cli.AddColumnIfUsed(t, "BY_PRIORITY", accounts, func(a *tierqv1.GroupAccount) string {

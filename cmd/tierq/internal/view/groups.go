@@ -11,7 +11,7 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// FilterCell writes a filter in one line.
+// FilterCell formats a filter as one line for a table, with its clauses joined by "or".
 func FilterCell(f *tierqv1.Filter) string { return strings.Join(f.Lines(), " or ") }
 
 // addFilters adds the columns SKIPPED and FILTER to a table with a row for each group, if a group has a filter.
@@ -25,7 +25,8 @@ func addFilters(t *cli.Table, groups []*tierqv1.Group) {
 	}
 }
 
-// SplitByPartition is what a table of groups lists: them, or each in every partition, with the column that says which.
+// SplitByPartition returns the groups to list in t, one for each row. Without split, the result is gs. With split, it
+// has one element for each partition of each group, and t gets the column PARTITION.
 func SplitByPartition(t *cli.Table, gs []*tierqv1.Group, split bool) []*tierqv1.Group {
 	if !split {
 		return gs
@@ -41,6 +42,8 @@ func SplitByPartition(t *cli.Table, gs []*tierqv1.Group, split bool) []*tierqv1.
 	return out
 }
 
+// WithPartition returns row, with g's partition appended if split is set. The row then fits a table that
+// SplitByPartition has prepared.
 func WithPartition(g *tierqv1.Group, split bool, row ...any) []any {
 	if split {
 		row = append(row, g.Partition)
@@ -48,8 +51,11 @@ func WithPartition(g *tierqv1.Group, split bool, row ...any) []any {
 	return row
 }
 
+// GroupTable returns a table with one row for each group, with its home and its message counts over all partitions.
 func GroupTable(gs []*tierqv1.Group) *cli.Table { return GroupTableByPartition(gs, false) }
 
+// GroupTableByPartition is like GroupTable, but if split is set, the table has one row for each partition of each
+// group.
 func GroupTableByPartition(gs []*tierqv1.Group, split bool) *cli.Table {
 	t := cli.NewTable("GROUP", "ID", "HOME", "EPOCH", "FLOOR", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "ACKED",
 		"WAITING", "HOME_API")
@@ -63,7 +69,8 @@ func GroupTableByPartition(gs []*tierqv1.Group, split bool) *cli.Table {
 	return t
 }
 
-// FetchGrowth is how far a queue's growth is; nil: it does not grow, or nobody can tell.
+// FetchGrowth returns the progress of adding partitions to a queue. It returns nil if no partitions are being added, or
+// if the call fails.
 func FetchGrowth(ctx context.Context, c *client.Client, queue string) *tierqv1.Growth {
 	gs, err := c.Growths(ctx, queue)
 	if err != nil || len(gs) == 0 {
@@ -72,7 +79,8 @@ func FetchGrowth(ctx context.Context, c *client.Client, queue string) *tierqv1.G
 	return gs[0]
 }
 
-// NoteUnreachableHomes says on stderr which groups' messages in flight are not counted.
+// NoteUnreachableHomes prints a note on stderr for each group with a home that has not answered. Only the home knows
+// the newest leases, so IN_FLIGHT may be too low for such a group.
 func NoteUnreachableHomes(a *cli.App, groups []*tierqv1.Group) {
 	for _, g := range groups {
 		if g.HomeUnheard {

@@ -13,10 +13,11 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// browseBodyBytes is how much of a body a line for people shows.
+// browseBodyBytes is the number of bytes of a message's body that a text table shows.
 const browseBodyBytes = 64
 
-// Browse also returns the first message that the limit has left out.
+// Browse reads up to limit stored messages without consuming them, and returns them as a table. If more messages
+// follow, it also returns the first one beyond the limit, from which the caller can make a cursor.
 func Browse(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.BrowseRequest,
 	limit uint32) (*cli.Table, *tierqv1.BrowsedMessage, error) {
 	req.MaxBodyBytes = MaxBodyBytes(a)
@@ -29,7 +30,8 @@ func Browse(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.Brow
 	return MessageTable(a, rows), next, err
 }
 
-// MaxBodyBytes is nil for whole bodies.
+// MaxBodyBytes returns how much of each body a request for MessageTable should fetch: browseBodyBytes for a text table,
+// and nil for the whole body with --json.
 func MaxBodyBytes(a *cli.App) *uint32 {
 	if a.JSON {
 		return nil
@@ -37,6 +39,7 @@ func MaxBodyBytes(a *cli.App) *uint32 {
 	return new(uint32(browseBodyBytes))
 }
 
+// MessageTable returns a table with one row for each stored message. With --json, the rows also have the headers.
 func MessageTable(a *cli.App, rows []*tierqv1.BrowsedMessage) *cli.Table {
 	t := cli.NewTable("ADDRESS", "PUBLISHED", "DUE", "EXPIRES", "KEY", "BYTES", "PRODUCER", "SEQ", "BODY")
 	if a.JSON {
@@ -56,12 +59,12 @@ func MessageTable(a *cli.App, rows []*tierqv1.BrowsedMessage) *cli.Table {
 
 var traceparent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}(?:-|$)`)
 
-// addTraceIDs adds the column TRACE_ID, unless no message has a trace.
+// addTraceIDs appends the column TRACE_ID, if at least one message has a valid traceparent header.
 func addTraceIDs(t *cli.Table, messages []*tierqv1.BrowsedMessage) {
 	cli.AddColumnIfUsed(t, "TRACE_ID", messages, func(m *tierqv1.BrowsedMessage) string { return traceID(m.Headers) })
 }
 
-// traceID returns the trace's id in the first header traceparent, or "".
+// traceID returns the trace id from the first W3C traceparent header, or "" if that header is missing or invalid.
 func traceID(headers []*tierqv1.Header) string {
 	if at := slices.IndexFunc(headers, func(h *tierqv1.Header) bool { return h.Name == "traceparent" }); at >= 0 {
 		if m := traceparent.FindSubmatch(headers[at].Value); m != nil {
@@ -71,13 +74,15 @@ func traceID(headers []*tierqv1.Header) string {
 	return ""
 }
 
-// AddBinaryKey adds a key that the text of the column KEY cannot hold.
+// AddBinaryKey adds the JSON field key_base64 to the last row if key is not valid UTF-8, because the column KEY cannot
+// represent such a key.
 func AddBinaryKey(t *cli.Table, key []byte) {
 	if !utf8.Valid(key) {
 		t.AddJSONField("key_base64", key)
 	}
 }
 
+// AddHeaders adds the JSON field headers to the last row, if the message has any headers.
 func AddHeaders(t *cli.Table, headers []*tierqv1.Header) {
 	var list []jsonHeader
 	for _, h := range headers {
@@ -97,7 +102,8 @@ func browseRow(m *tierqv1.BrowsedMessage, whole bool) []any {
 	return append(row, BodyCells(m.Body)...)
 }
 
-// BodyCells returns the columns BODY and BODY_BASE64, of which one is null.
+// BodyCells returns the values for the JSON columns BODY and BODY_BASE64. BODY is set if the body is valid UTF-8, and
+// otherwise BODY_BASE64. The other value is null.
 func BodyCells(body []byte) []any {
 	text, raw := jsonBody(body)
 	if raw == nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// maxRecords bounds the memory of the table.
+// maxRecords is the highest allowed --limit. It bounds memory, because all records are collected before they are
+// printed.
 const maxRecords = 100_000
 
 func auditLogCommand(a *cli.App) *cobra.Command {
@@ -78,9 +79,12 @@ func checkAuditFlags(c *cobra.Command, q auditread.Query, limit int) error {
 	return nil
 }
 
-// findAuditLog asks without --tenant, which is only a filter here.
+// findAuditLog asks a host which tenant and queue hold the audit log. The call is made without --tenant, because for
+// this command that flag only filters the records.
 func findAuditLog(ctx context.Context, a *cli.App) (trail *tierqv1.Trail, err error) {
-	if _, err := a.ClientOptions(); err != nil { // The copies of a then share the token, whose file may be a pipe.
+	// This call reads the token now, so that the copies from ForTenant share it. The token file may be a pipe, which
+	// can be read only once.
+	if _, err := a.ClientOptions(); err != nil {
 		return nil, err
 	}
 	err = a.ForTenant("").WithClient(ctx, func(ctx context.Context, c *client.Client) error {
@@ -98,15 +102,19 @@ func findAuditLog(ctx context.Context, a *cli.App) (trail *tierqv1.Trail, err er
 	return trail, err
 }
 
-// auditLogEnd returns the last address of the trail's queue, or says how to make the queue.
+// auditLogEnd returns the last address in the audit log's queue. If that queue does not exist, the error tells the user
+// how to create it.
 func auditLogEnd(ctx context.Context, c *client.Client, trail *tierqv1.Trail) (uint64, error) {
 	info, err := c.DescribeQueue(ctx, trail.Queue)
-	// The overview has said that the caller may read, so NOT_PERMITTED means a missing tenant.
+	// findAuditLog has confirmed that the caller may read the queue, so NOT_PERMITTED here means that the tenant does
+	// not exist.
 	if !code.Is(err, code.UnknownQueue, code.NotPermitted) {
 		return info.GetLastAddress(), err
 	}
 	fix := advice.Command("tierq queue create %s --mode log --retain-age 365d --tenant %s", trail.Queue, trail.Tenant)
-	tenants, err := c.ListTenants(ctx) // Only an operator gets the list, and any other caller's tenant exists.
+	// Only an operator may list tenants. For any other caller the tenant exists, since the caller's token belongs to
+	// it.
+	tenants, err := c.ListTenants(ctx)
 	if err == nil && !slices.ContainsFunc(tenants, func(t *tierqv1.Tenant) bool { return t.Name == trail.Tenant }) {
 		fix = advice.Command("tierq tenant create %s", trail.Tenant) + " and " + fix
 	}

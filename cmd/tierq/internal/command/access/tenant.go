@@ -61,7 +61,7 @@ func tenantConfigure(a *cli.App) *cobra.Command {
 	return quotaCommand(a, c, a.PrintVertical, plan)
 }
 
-// putTenant stores a tenant and returns the quotas that are then in force.
+// putTenant creates or updates a tenant, and then reads it back to return the quotas that are in effect.
 func putTenant(ctx context.Context, c *client.Client, t *tierqv1.Tenant, hasLimits bool) (*tierqv1.Tenant, error) {
 	if err := c.PutTenant(ctx, t); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func putTenant(ctx context.Context, c *client.Client, t *tierqv1.Tenant, hasLimi
 	return cmp.Or(stored, t), nil
 }
 
-// listedTenant returns nil if there is no such tenant.
+// listedTenant finds a tenant by name in the fleet's list of tenants. It returns nil if there is no such tenant.
 func listedTenant(ctx context.Context, c *client.Client, name string) (*tierqv1.Tenant, error) {
 	ts, err := c.ListTenants(ctx)
 	for _, t := range ts {
@@ -160,7 +160,8 @@ func tenantTable(ts []*tierqv1.Tenant, queues bool) *cli.Table {
 		}
 		row = append(row, one.MaxBytes)
 		if queues {
-			row = append(row, one.StoredBytes, max(one.ChargedBytes, one.StoredBytes)) // Older hosts charge no overhead.
+			// Older hosts do not report ChargedBytes, because they charge only the stored bytes.
+			row = append(row, one.StoredBytes, max(one.ChargedBytes, one.StoredBytes))
 		}
 		for _, q := range []*tierqv1.QuotaUse{one.Partitions, one.Groups, one.Leases, one.Streams} {
 			if row = append(row, q.GetLimit()); queues {

@@ -11,7 +11,7 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// quotaFlags are the flags of a tenant's quotas, for put, create and configure.
+// quotaFlags holds the quota flags that `tenant put`, `tenant create` and `tenant configure` share.
 type quotaFlags struct {
 	cmd                                 *cobra.Command
 	queues, rate                        uint32
@@ -36,19 +36,22 @@ func (q *quotaFlags) add(c *cobra.Command) {
 		"maximum number of streams and waiting receive calls on each host"+byDefault)
 }
 
-// hasTotals reports whether one of the three quotas was given that a put replaces together.
+// hasTotals reports whether --max-queues, --max-bytes or --publish-rate was given. A PutTenant call always replaces
+// these three quotas together.
 func (q *quotaFlags) hasTotals() bool {
 	given := q.cmd.Flags().Changed
 	return given("max-queues") || given("max-bytes") || given("publish-rate")
 }
 
-// hasLimits reports whether one of the quotas was given that a host keeps unless a put names them.
+// hasLimits reports whether --max-partitions, --max-groups, --max-leases or --max-streams was given. A PutTenant call
+// leaves each of these quotas unchanged unless the request sets it.
 func (q *quotaFlags) hasLimits() bool {
 	given := q.cmd.Flags().Changed
 	return given("max-partitions") || given("max-groups") || given("max-leases") || given("max-streams")
 }
 
-// over returns the put that sets the given flags and keeps the other quotas of have, which may be nil.
+// over returns the tenant to store: the quotas of the existing tenant have, overridden by the flags that were given.
+// have may be nil.
 func (q *quotaFlags) over(name string, have *tierqv1.Tenant) *tierqv1.Tenant {
 	t := &tierqv1.Tenant{
 		Name: name, MaxQueues: have.GetMaxQueues(), MaxBytes: have.GetMaxBytes(), PublishRate: have.GetPublishRate(),
@@ -63,7 +66,8 @@ func (q *quotaFlags) over(name string, have *tierqv1.Tenant) *tierqv1.Tenant {
 	return t
 }
 
-// compare refuses the first given quota that have lacks. As in every create, 0 asks for nothing.
+// compare returns an error for the first quota flag whose value differs from the existing tenant have. As in every
+// create command, the value 0 counts as not given.
 func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 	for _, quota := range []struct {
 		flag       string
@@ -86,8 +90,9 @@ func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 	return nil
 }
 
-// quotaCommand makes a command that takes a tenant's name and the quota flags. plan gets the tenant as it is, or nil,
-// and returns what to put, or nil to change nothing. show prints the tenant.
+// quotaCommand completes c as a command that takes a tenant's name and the quota flags. plan receives the existing
+// tenant, or nil if there is none. It returns the tenant to store, or nil to change nothing. show prints the resulting
+// tenant.
 func quotaCommand(a *cli.App, c *cobra.Command, show func(*cli.Table) error,
 	plan func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error)) *cobra.Command {
 	var quotas quotaFlags
@@ -109,7 +114,7 @@ func quotaCommand(a *cli.App, c *cobra.Command, show func(*cli.Table) error,
 	return c
 }
 
-// whenGiven sets a field to its flag's value if the flag was given.
+// whenGiven sets *field to value if the user has given the named flag.
 func whenGiven[T any](c *cobra.Command, flag string, field *T, value T) {
 	if c.Flags().Changed(flag) {
 		*field = value

@@ -12,10 +12,10 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// maxTokenDays is the hosts' bound of an expiry.
+// maxTokenDays is the longest lifetime of an expiring token that the hosts accept, in days.
 const maxTokenDays = 3660
 
-// limitFlags limit a new token to some queues, and to a time.
+// limitFlags holds --allow and --expires, which restrict a new token to some queues and give it an expiry time.
 type limitFlags struct {
 	allow   []string
 	expires string
@@ -29,7 +29,8 @@ func (f *limitFlags) add(c *cobra.Command) {
 		"when the token expires: a duration such as 90d, or a time such as 2030-01-02T15:04:05Z (default: never)")
 }
 
-// apply refuses an empty flag too: an unset variable of a script would widen the token.
+// apply validates the flags, and sets the grants and the expiry of t. A flag with an empty value is refused, because an
+// unset variable in a script would otherwise create a token with more rights than intended.
 func (f *limitFlags) apply(c *cobra.Command, t *tierqv1.Token) error {
 	grants, err := api.ParseGrants(f.allow)
 	switch {
@@ -61,7 +62,7 @@ func parseExpiry(text string, now time.Time) (unixMs uint64, _ error) {
 	return uint64(at.UnixMilli()), nil
 }
 
-// limitCells returns the columns GRANTS and EXPIRES.
+// limitCells returns a token's values for the columns GRANTS and EXPIRES.
 func limitCells(t *tierqv1.Token) (grants string, expires any) {
 	if t.ExpiresUnixMs != 0 {
 		expires = cli.Timestamp(t.ExpiresUnixMs)
@@ -73,7 +74,8 @@ func hasExpired(t *tierqv1.Token) bool {
 	return t.ExpiresUnixMs != 0 && !time.Now().Before(cli.Timestamp(t.ExpiresUnixMs))
 }
 
-// withLimits adds the terms of a new token to its row. Without terms the secret stays the last word, for scripts.
+// withLimits appends the columns GRANTS and EXPIRES to the row of a new token, if the token has grants or an expiry.
+// Otherwise the secret stays in the last column, where scripts expect it.
 func withLimits(out *cli.Table, t *tierqv1.Token) *cli.Table {
 	if grants, expires := limitCells(t); grants != "" || expires != nil {
 		out.Columns, out.Rows[0] = append(out.Columns, "GRANTS", "EXPIRES"), append(out.Rows[0], grants, expires)

@@ -13,7 +13,8 @@ import (
 const tokenSQSHelp = "also create an access key for the SQS API and AWS SDKs; with --file, the key is written to the " +
 	"credentials file FILE.aws"
 
-// createSigningToken makes a token that signs SQS requests. With a file, no secret is shown.
+// createSigningToken creates a token together with an access key for signing SQS requests. If file is set, the token
+// goes to that file and the key to file.aws, and neither secret is printed.
 func createSigningToken(ctx context.Context, a *cli.App, c *client.Client, t *tierqv1.Token, file string) error {
 	var made *tierqv1.CreateTokenResponse
 	var secret string

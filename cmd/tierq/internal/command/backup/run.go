@@ -59,7 +59,7 @@ func runBackup(ctx context.Context, a *cli.App, fleet backup.Fleet, dir string, 
 	return cli.OnCancel(err, "%s has no new backup, and has lost none: repeat the command", dir)
 }
 
-// outageError is a refusal that ends with the exit code of a fleet that does not answer.
+// outageError marks an API error as temporary, so that the program exits with code 3, as for an unreachable fleet.
 type outageError struct{ error }
 
 func (e outageError) Unwrap() error { return e.error }
@@ -71,7 +71,8 @@ func IsOutage(err error) bool {
 	return ok
 }
 
-// asOutage marks the refusals of a fleet that is partly down or busy. A timer repeats only those runs.
+// asOutage wraps err in an outageError if it means that the fleet is partly down or busy. A timer that runs the backup
+// retries only after such errors.
 func asOutage(err error) error {
 	e := code.Of(err)
 	if e == nil || e.Code == code.AuthFailed || e.Code == code.TokenExpired {

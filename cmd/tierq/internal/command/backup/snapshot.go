@@ -56,7 +56,7 @@ func snapshotSave(a *cli.App) *cobra.Command {
 	return c
 }
 
-// save writes a backup of some queues, or of all if none is named.
+// save backs up the named queues to dir, or all queues if none is named, and prints the result.
 func save(ctx context.Context, a *cli.App, fleet backup.Fleet, queues []string, dir string) (err error) {
 	var m *backup.Manifest
 	if len(queues) == 0 {
@@ -88,7 +88,8 @@ func save(ctx context.Context, a *cli.App, fleet backup.Fleet, queues []string, 
 	return printBackup(a, m)
 }
 
-// printIncrement is printBackup with the bytes that a save on a base has written and reused.
+// printIncrement prints an incremental backup. It has the columns of printBackup, plus the bytes that were written and
+// the bytes that were reused from the base backup.
 func printIncrement(a *cli.App, m *backup.Manifest) error {
 	t := cli.NewTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256",
 		"WRITTEN", "REUSED", "TENANT")
@@ -268,7 +269,8 @@ var _ interface {
 	backup.TokenLister
 } = (*client.Client)(nil)
 
-// withFleet is withPatience for a command that acts for several tenants.
+// withFleet runs f with a backup.Fleet, which can open a client for any tenant. As with App.WithRetryingClient, f has
+// no time limit unless --timeout is given.
 func withFleet(ctx context.Context, a *cli.App, f func(context.Context, backup.Fleet) error) error {
 	o, err := a.ClientOptions()
 	if err != nil {
@@ -283,7 +285,7 @@ func withFleet(ctx context.Context, a *cli.App, f func(context.Context, backup.F
 			cli.WithNewClient(ctx, o, func(_ context.Context, c *client.Client) error { return f(c) }))
 	}
 	note := func(text string) {
-		if !cli.IsCancelled(ctx) { // The note would be about a cancelled call.
+		if !cli.IsCancelled(ctx) { // After Ctrl-C a note would only report the cancelled call, so it is dropped.
 			a.Note(text)
 		}
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/tierq/tierq/node/backup"
 )
 
-// listMissingTokens prints a command for each token that a restored fleet lacks, one a line, on stderr. Any failure
-// but a cancel is only a warning, because the queues are restored.
+// listMissingTokens finds the tokens that existed at the time of the backup and are missing from the fleet. For each
+// one it prints a `tierq token create` command on its own line of stderr. It returns an error only after a cancel. Any
+// other failure is just a warning, because the queues are already restored.
 func listMissingTokens(ctx context.Context, a *cli.App, fleet backup.Fleet, dir string, o backup.RestoreOptions) error {
 	missing, err := fleet.MissingTokens(ctx, dir, o)
 	if err != nil && cli.IsCancelled(ctx) {
@@ -50,7 +51,8 @@ func createCommandOf(t backup.Token) string {
 		flags = append(flags, "--expires", cli.Timestamp(t.ExpiresMs).UTC().Format(time.RFC3339))
 	}
 	line := advice.Command("tierq token create %s %s", t.Tenant, flags)
-	return strings.Map(func(r rune) rune { // A name may hold anything, and the line goes to a terminal.
+	// A token's name may contain control characters, which must not reach the terminal.
+	return strings.Map(func(r rune) rune {
 		if escape.Hidden(r) {
 			return '?'
 		}

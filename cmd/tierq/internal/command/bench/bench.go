@@ -84,15 +84,16 @@ func (f *benchFlags) check() error {
 	return nil
 }
 
-// bench is one run of the command.
+// bench holds the state of one run of `tierq bench`.
 type bench struct {
 	a      *cli.App
 	f      benchFlags
 	queues []string
-	sync   time.Duration // P50
+	// sync is the median time of one fdatasync.
+	sync time.Duration
 
-	// For the progress line.
-	done, total atomic.Int64 // milliseconds
+	// The progress line reads these fields from its own goroutine. done and total are milliseconds of measuring time.
+	done, total atomic.Int64
 	what        atomic.Value
 }
 
@@ -108,7 +109,8 @@ func runBench(ctx context.Context, a *cli.App, f benchFlags) error {
 			name := fmt.Sprintf("bench-%08x", rand.Uint32())
 			_, err := c.CreateQueue(ctx,
 				&tierqv1.CreateQueueRequest{Name: name, Replicas: f.replicas, Witnesses: f.witnesses})
-			if err == nil || cli.IsCancelled(ctx) { // A cancelled create may have taken effect.
+			if err == nil || cli.IsCancelled(ctx) {
+				// A cancelled call may still have created the queue, so the cleanup must include it.
 				b.queues = append(b.queues, name)
 			}
 			if err != nil {
@@ -179,21 +181,24 @@ func ratio(a, b float64) float64 {
 	return a / b
 }
 
-// proposeBatch is how many messages the bare loop puts into a command when many are in flight.
+// proposeBatch is the maximum number of messages in one Raft command of the baseline loop.
 const proposeBatch = 128
 
-// A host takes no larger command of several messages, and runs no longer loop.
+// A host enforces these limits on the baseline loop: the size of a command with several messages, and the duration of
+// the loop.
 const (
 	maxProposeBytes    = 1 << 20
 	maxProposeDuration = 30 * time.Second
 )
 
-// propose runs the bare loop.
+// propose runs the baseline loop on the leader. The loop only proposes Raft entries, without the rest of the publish
+// path.
 func (b *bench) propose(ctx context.Context, c *client.Client, size, inFlight int) (*tierqv1.BenchProposeResponse, error) {
 	return c.BenchPropose(ctx, proposeRequest(b.queues[0], size, inFlight, b.f.duration))
 }
 
-// proposeRequest asks for a loop with inFlight messages in flight, or fewer if large messages fill the commands.
+// proposeRequest returns the request for a baseline loop that keeps inFlight messages in flight. The loop keeps fewer
+// in flight if the messages are so large that a full batch would exceed maxProposeBytes.
 func proposeRequest(queue string, size, inFlight int, duration time.Duration) *tierqv1.BenchProposeRequest {
 	return &tierqv1.BenchProposeRequest{
 		Queue:        queue,
@@ -210,7 +215,8 @@ type benchRun struct {
 	p50, p99 time.Duration
 }
 
-// publish keeps inFlight messages in flight for the duration: the client's buffer is that large, and blocks.
+// publish measures publishes of size bytes for the configured duration. It keeps inFlight messages in flight by
+// limiting the client's buffer to that number, because publishing blocks while the buffer is full.
 func (b *bench) publish(ctx context.Context, size, inFlight int) (benchRun, error) {
 	o, err := b.a.ClientOptions()
 	if err != nil {
@@ -224,8 +230,9 @@ func (b *bench) publish(ctx context.Context, size, inFlight int) (benchRun, erro
 	var r benchRun
 	err = cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
 		for _, q := range b.queues {
+			// This unmeasured publish also lets the client find the queue's leader.
 			if _, err := c.Publish(ctx, q, client.Message{Body: body}); err != nil {
-				return err // also finds the leader
+				return err
 			}
 		}
 		r, err = drive(ctx, c, b.queues, body, inFlight, b.f.duration)
@@ -234,7 +241,8 @@ func (b *bench) publish(ctx context.Context, size, inFlight int) (benchRun, erro
 	return r, err
 }
 
-// drive publishes to queues in turn for d and waits for every answer.
+// drive publishes to the queues in round-robin order for the duration d, waits for all responses, and returns the count
+// and the latencies.
 func drive(ctx context.Context, c *client.Client, queues []string, body []byte, inFlight int, d time.Duration) (benchRun, error) {
 	futures := make(chan *client.Future, inFlight)
 	var took []time.Duration
@@ -278,7 +286,7 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// quantile reads sorted times; nothing measured is 0.
+// quantile returns the given percentile of sorted durations, or 0 if there are none.
 func quantile(sorted []time.Duration, percent int) time.Duration {
 	if len(sorted) == 0 {
 		return 0
@@ -286,7 +294,8 @@ func quantile(sorted []time.Duration, percent int) time.Duration {
 	return sorted[min(len(sorted)-1, len(sorted)*percent/100)]
 }
 
-// measureSync returns the P50 of appending 4 KiB to a file in dir and syncing its data, over at most d.
+// measureSync repeatedly appends 4 KiB to a temporary file in dir and syncs it, for at most the duration d. It returns
+// the median time of a sync.
 func measureSync(dir string, d time.Duration) (time.Duration, error) {
 	f, err := os.CreateTemp(dir, ".tierq-bench-*")
 	if err != nil {

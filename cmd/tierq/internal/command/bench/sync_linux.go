@@ -6,5 +6,5 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData makes f's data durable, as the log does.
+// syncData flushes f's data to disk with fdatasync, the same call that the Raft log uses.
 func syncData(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }

@@ -4,5 +4,5 @@ package bench
 
 import "os"
 
-// syncData makes f durable, as the log does: by F_FULLFSYNC on macOS.
+// syncData flushes f to disk in the same way as the Raft log. On macOS, File.Sync uses F_FULLFSYNC.
 func syncData(f *os.File) error { return f.Sync() }

@@ -8,11 +8,12 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// maxColdRead is how many cold queues the doctor still reads itself.
+// maxColdRead is the largest number of cold (idle) queues that the doctor reads one by one. If there are more, it uses
+// a host's periodic survey instead.
 const maxColdRead = 100
 
-// examineCold takes the findings about many cold queues from a host's survey, and returns whether it did. Otherwise
-// cold queues are to be read like all others.
+// examineCold takes the findings about cold queues from a host's periodic survey, if more than maxColdRead queues are
+// cold. It reports whether it did so. If not, the caller must read the cold queues like all others.
 func examineCold(ctx context.Context, a *cli.App, c *client.Client, d *examination) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()

@@ -9,13 +9,14 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// examineConfigs takes each host's own warnings from a survey, which also reaches the witnesses. Only an operator
-// gets any.
+// examineConfigs records the warnings that each host reports about its own configuration. The warnings come from a
+// survey of the hosts, which also covers the witnesses. Only an operator's token receives them.
 func examineConfigs(ctx context.Context, a *cli.App, c *client.Client, d *examination) {
 	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()
 	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{OnlyCold: true})
-	if err != nil && !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) { // Malformed: an older host
+	// An older host that lacks this call answers with Malformed.
+	if err != nil && !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
 		d.Stalled(func() { d.check("config", "", false, resultWarn, "the hosts' own warnings are left out: %v", err) })
 	}
 	for _, h := range o.GetHosts() {

@@ -16,15 +16,19 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// examination is one run of the doctor. It fetches what package doctor judges, and adds the checks of /stats.
+// examination holds the state of one run of the doctor. The embedded Examination of package node/doctor evaluates the
+// data that this package fetches, and collects the findings. This type adds the checks of the hosts' /stats pages.
 type examination struct {
-	// grants are those of the token. The doctor makes no call that they rule out.
+	// grants holds the token's permissions on individual queues. The doctor skips the calls that they do not allow.
 	grants api.Grants
 	doctor.Examination
-	prefix       string // goes before each subject: the tenant whose queues are being examined
-	grace        grace
-	unresponsive map[string]bool // the API addresses that have not answered
-	// skipCold says that the findings about cold queues have come from a survey.
+	// prefix names the tenant being examined, and is put before the subject of each finding.
+	prefix string
+	grace  grace
+	// unresponsive is the set of API addresses that have not answered.
+	unresponsive map[string]bool
+	// skipCold is true if the findings about cold queues have come from a survey, so that those queues need not be
+	// read.
 	skipCold bool
 }
 
@@ -34,15 +38,17 @@ const (
 	resultFail = doctor.Fail
 )
 
-// check notes one assertion about one subject.
+// check records the result of the named check for one subject, such as a queue. If ok is false, it adds a finding with
+// the severity bad and the formatted text.
 func (d *examination) check(name, subject string, ok bool, bad, format string, args ...any) {
 	d.Check(name, d.prefix+subject, ok, bad, format, args...)
 }
 
-// maxEqualRows bounds the rows of one check with one result.
+// maxEqualRows is the maximum number of rows that one check prints for its warnings, and likewise for its failures.
 const maxEqualRows = 50
 
-// table has for each check one row for all subjects that passed, and one for each that did not, up to maxEqualRows.
+// table returns the findings as rows. Each check gets one row that counts the subjects that passed, and one row for
+// each warning or failure, up to maxEqualRows of each kind.
 func (d *examination) table(link func(runbookEntry string) string) *cli.Table {
 	t := cli.NewTable("CHECK", "RESULT", "SUBJECT", "DETAIL")
 	for name, passed := range d.Checks() {
@@ -125,7 +131,8 @@ func doctorCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// examine gives the fleet, and then each tenant, a minute, unless --timeout bounds the whole.
+// examine runs all checks and prints the report. The fleet-wide checks get one minute, and so does each tenant. If
+// --timeout is given, it limits the whole run instead.
 func examine(ctx context.Context, a *cli.App, names, admin []string, view string) error {
 	ctx, cancel := a.TimeoutContext(ctx)
 	defer cancel()
@@ -141,7 +148,8 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 	if err != nil {
 		return err
 	}
-	// A cancelled call is no finding, so a cancelled doctor prints only the steps that had ended before.
+	// A call that Ctrl-C has interrupted must not appear as a finding. So the report is captured after each completed
+	// step, and a cancelled run prints the last captured report.
 	var sound func() error
 	cancelled := func() bool {
 		if !cli.IsCancelled(ctx) {
@@ -149,7 +157,7 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 			return false
 		}
 		if sound != nil {
-			_ = sound() // The cancel is the error to tell.
+			_ = sound() // A print error is dropped, because the caller reports the cancellation.
 		}
 		return true
 	}
@@ -175,7 +183,8 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 		if err == nil {
 			continue
 		}
-		// One tenant's trouble must not hide the findings about the fleet and the other tenants.
+		// Record the error and continue, so that a failure in one tenant does not hide the findings about the fleet and
+		// the other tenants.
 		if len(tenants) > 1 {
 			d.check("queues", tenant, false, resultFail, "some of the tenant's queues are left out: %v", err)
 		}

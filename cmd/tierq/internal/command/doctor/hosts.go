@@ -11,14 +11,14 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// openFiles is a host's answer about its limit of open files.
+// openFiles is a host's report of its open files and their limit, or the error from asking for that report.
 type openFiles struct {
 	files *tierqv1.OpenFiles
 	err   error
 }
 
-// examineHosts checks the fleet's status, and what each full host that is alive tells itself. It returns the status
-// that the later checks go by.
+// examineHosts checks the fleet's status, and asks each live full host about its open files. It returns the status,
+// which the later checks use.
 func examineHosts(
 	ctx context.Context, a *cli.App, c *client.Client, d *examination,
 ) (*tierqv1.FleetStatusResponse, error) {
@@ -38,7 +38,8 @@ func examineHosts(
 			d.unresponsive[h.Api] = true
 		}
 	}
-	if len(d.unresponsive) > 0 { // A host that has just begun to hang is silent by now.
+	if len(d.unresponsive) > 0 {
+		// Fetch the status again, because it may only now show that a hanging host is silent.
 		if now, err := status(); err == nil {
 			st = now
 		}
@@ -49,7 +50,7 @@ func examineHosts(
 	d.Fleet(st)
 	for _, h := range st.Hosts {
 		switch answer := answers[h.Id]; {
-		case answer == nil: // The host has just joined.
+		case answer == nil: // The host has joined since the first status, so it was not asked.
 		case answer.err == nil:
 			d.OpenFiles(h.Id, answer.files)
 		case h.Alive:
@@ -60,7 +61,7 @@ func examineHosts(
 	return st, nil
 }
 
-// askOpenFiles asks the full hosts that are alive, side by side.
+// askOpenFiles asks all live full hosts concurrently about their open files, and returns the answers by host id.
 func askOpenFiles(ctx context.Context, a *cli.App, st *tierqv1.FleetStatusResponse) map[uint64]*openFiles {
 	answers := map[uint64]*openFiles{}
 	var calls sync.WaitGroup

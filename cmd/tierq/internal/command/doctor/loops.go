@@ -7,10 +7,12 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// knownGroups are the groups of a tenant's queues, as far as they have been read.
+// knownGroups caches the groups of a tenant's queues by queue name, for the check that finds loops of dead-letter
+// queues.
 type knownGroups map[string][]*tierqv1.Group
 
-// of asks for a queue that dead letters lead to, unless it is known. A queue that is missing leads nowhere.
+// of returns the groups of a queue, and fetches them if they are not cached. A queue that is missing or cannot be read
+// counts as having no groups, which ends the chain of dead-letter queues.
 func (k knownGroups) of(ctx context.Context, c *client.Client, queue string) []*tierqv1.Group {
 	if _, known := k[queue]; !known {
 		gs, err := c.ListGroups(ctx, queue)

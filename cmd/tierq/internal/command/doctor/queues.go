@@ -18,24 +18,27 @@ import (
 )
 
 const (
-	// queuesAtOnce is how many queues the doctor reads side by side.
+	// queuesAtOnce is the number of queues that the doctor reads concurrently.
 	queuesAtOnce = 16
-	// digestsAtOnce is lower, because a digest reads a whole partition.
+	// digestsAtOnce is the number of concurrent digest requests. It is lower than queuesAtOnce, because a digest reads
+	// a whole partition.
 	digestsAtOnce = 4
-	// queueTimeout bounds the reads of one queue before its digests, unless --timeout is given.
+	// queueTimeout is the time limit for reading one queue, not counting its digests. --timeout replaces it.
 	queueTimeout = 5 * time.Second
 )
 
-// examinedQueue is a queue as /stats knows it.
+// examinedQueue identifies a queue for the checks of /stats, by its name including the tenant, and by its id.
 type examinedQueue struct {
 	fullName string
 	id       uint64
 }
 
-// queueReading is what the hosts have told of a queue.
+// queueReading holds the data that the doctor has fetched about one queue.
 type queueReading struct {
-	queue *tierqv1.Queue // nil if it was not even located
-	// err says why the queue was not described. stalled says that a partition stood still before.
+	// queue is nil if even the lookup of the queue's partitions failed.
+	queue *tierqv1.Queue
+	// err is the error from reading the queue's details, if any. stalled is true if a partition already lacked a
+	// working leader, which then explains that error.
 	err     error
 	stalled bool
 
@@ -45,8 +48,9 @@ type queueReading struct {
 	partitions   []partitionReading
 }
 
-// examineQueues checks some queues of c's tenant, or all if none is named. A queue that cannot be read gets a row, and
-// the error is that of the first such queue.
+// examineQueues checks the named queues of c's tenant, or all of its queues if names is empty. A queue that cannot be
+// read becomes a finding, and the other queues are still checked. The returned error is that of the first unreadable
+// queue.
 func examineQueues(
 	ctx context.Context, a *cli.App, c *client.Client, d *examination, names []string,
 ) (found []examinedQueue, unread error) {
@@ -66,7 +70,7 @@ func examineQueues(
 		groups[name] = r.groups
 		gone := code.Is(r.err, code.UnknownQueue)
 		switch {
-		case r.err == nil || all && gone: // It was deleted after it was listed.
+		case r.err == nil || all && gone: // A queue that was deleted after the doctor listed it is not a fault.
 		case r.stalled && !gone:
 			d.Stalled(func() {
 				d.check("groups", name, false, resultFail, "not examined, because a partition is stalled")
@@ -91,7 +95,7 @@ func examineQueues(
 	return found, unread
 }
 
-// readQueues reads side by side, and notes no finding.
+// readQueues fetches the data of the named queues concurrently, and then their digests. It records no findings.
 func readQueues(ctx context.Context, a *cli.App, c *client.Client, d *examination, names []string) []queueReading {
 	readings := make([]queueReading, len(names))
 	var calls, digests errgroup.Group
@@ -102,11 +106,12 @@ func readQueues(ctx context.Context, a *cli.App, c *client.Client, d *examinatio
 			return nil
 		})
 	}
-	_ = calls.Wait() // No call returns an error.
+	_ = calls.Wait() // The goroutines always return nil.
 	digests.SetLimit(digestsAtOnce)
 	for _, r := range readings {
 		for i := range r.partitions {
-			// A host waits for a quorum before it reads a digest, and wakes the partition.
+			// Skip a partition that has no confirmed leader or is cold: a digest request would wait for a quorum, and
+			// would wake the partition.
 			if p := r.queue.Partitions[i]; (r.err == nil || r.stalled) && !d.unconfirmed(p) && !p.Cold {
 				digests.Go(func() error {
 					r.partitions[i].readDigests(ctx, c)
@@ -132,7 +137,7 @@ func readQueue(ctx context.Context, a *cli.App, c *client.Client, d *examination
 	defer done()
 	if r.err = readDetails(reading, a, c, d, &r); r.err == nil {
 		r.growths, err = c.Growths(bounded, name)
-		r.growthsKnown = err == nil // Hosts of an earlier version do not tell.
+		r.growthsKnown = err == nil // Older hosts do not support this call.
 	}
 	if !d.grants.Allow(api.RoleAdmin, name) {
 		return r
@@ -144,7 +149,8 @@ func readQueue(ctx context.Context, a *cli.App, c *client.Client, d *examination
 	return r
 }
 
-// readDetails reads a queue, its groups, and the copies, which only the leaders know.
+// readDetails fetches a queue's description and its groups into r. It also asks the leaders for the number of in-sync
+// replicas, which only they know.
 func readDetails(ctx context.Context, a *cli.App, c *client.Client, d *examination, r *queueReading) error {
 	q, err := c.DescribeQueue(ctx, r.queue.Name)
 	if err != nil {
@@ -166,10 +172,11 @@ func readDetails(ctx context.Context, a *cli.App, c *client.Client, d *examinati
 	return nil
 }
 
-// unconfirmed says whether reads of a described partition would wait.
+// unconfirmed reports whether a read of the partition would block, because the partition has no working leader or no
+// quorum has confirmed its leader.
 func (d *examination) unconfirmed(p *tierqv1.Partition) bool { return p.Stale || d.StandsStill(p) }
 
-// checkQueue notes the findings about a queue that was at least located.
+// checkQueue runs the checks on the fetched data of one queue, and records the findings. r.queue must not be nil.
 func (d *examination) checkQueue(tenant string, r queueReading) {
 	d.Queue(tenant, r.queue, r.groups)
 	if r.growthsKnown {

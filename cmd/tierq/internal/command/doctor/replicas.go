@@ -9,8 +9,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// partitionReading is what the hosts have told of a partition's replicas. A part that was not read has neither an
-// answer nor an error.
+// partitionReading holds the data that the doctor has fetched about a partition's replicas: their anti-entropy status
+// (standing) and their digests. If a request was skipped, both its response and its error are nil.
 type partitionReading struct {
 	partition   doctor.Partition
 	standing    *tierqv1.CheckStatusResponse
@@ -19,10 +19,12 @@ type partitionReading struct {
 	digestsErr  error
 }
 
-// readStanding asks what anti-entropy has found in a partition.
+// readStanding fetches the anti-entropy status of a partition: whether each replica is trusted or quarantined, and the
+// result of the last comparison.
 func readStanding(ctx context.Context, c *client.Client, p doctor.Partition) partitionReading {
 	st, err := c.CheckStatus(ctx, p.Queue, p.Number)
-	if code.Is(err, code.Malformed) { // Hosts of an older version run no rounds.
+	if code.Is(err, code.Malformed) {
+		// Older hosts have no anti-entropy, so this error is not a finding.
 		err = nil
 	}
 	return partitionReading{partition: p, standing: st, standingErr: err}
@@ -32,7 +34,8 @@ func (p *partitionReading) readDigests(ctx context.Context, c *client.Client) {
 	p.digests, p.digestsErr = c.ShardDigest(ctx, p.partition.Queue, p.partition.Number)
 }
 
-// checkReplicas reports the standings, and compares the replicas as they were read.
+// checkReplicas records findings about the anti-entropy status of a partition's replicas, and compares the digests that
+// were fetched.
 func (d *examination) checkReplicas(p partitionReading) {
 	if p.standingErr != nil {
 		d.check("standing", p.partition.String(), false, resultWarn, "%v", p.standingErr)

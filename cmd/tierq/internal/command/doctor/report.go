@@ -10,16 +10,18 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// The values of the doctor's --view.
+// These are the values of --view: findings grouped by their cause, or one row for each finding.
 const (
 	viewCauses = "causes"
 	viewRows   = "rows"
 )
 
-// shownExamples is how many findings a cause lists. An effect lists only its first.
+// shownExamples is the maximum number of findings that are printed for one cause. Each related group of findings below
+// the cause prints only its first finding.
 const shownExamples = 3
 
-// chooseView checks the value of --view, and returns the view to print.
+// chooseView validates --view, and returns the view to print. The default is viewCauses on a terminal, and viewRows
+// otherwise.
 func chooseView(a *cli.App, given string) (string, error) {
 	switch {
 	case given != "" && given != viewCauses && given != viewRows:
@@ -32,7 +34,8 @@ func chooseView(a *cli.App, given string) (string, error) {
 	return cmp.Or(given, viewRows), nil
 }
 
-// report returns a function that prints the examination as it is now.
+// report renders the findings that d has so far, and returns a function that prints them. Findings that are added later
+// do not change that output.
 func report(a *cli.App, d *examination, view string) func() error {
 	if view == viewRows {
 		t := d.table(a.RunbookLink)

@@ -7,21 +7,26 @@ import (
 )
 
 const (
-	// electionGrace is how long the doctor waits in all for shards that stand still. An election ends sooner.
+	// electionGrace is the total time that the doctor waits for shards without a working leader. A normal election ends
+	// sooner.
 	electionGrace = 4 * time.Second
-	// electionPollInterval is how often the doctor looks whether an election has ended.
+	// electionPollInterval is how often the doctor polls to see whether an election has ended.
 	electionPollInterval = 100 * time.Millisecond
 )
 
-// grace is that time. It runs while at least one read waits, so a short hand-over leaves time for the next one.
+// grace is the time budget that all waits for a leader share. The budget is used up only while at least one read is
+// waiting, so a short leader transfer leaves time for a later one.
 type grace struct {
-	mu      sync.Mutex
-	length  time.Duration // what was left when the last wait ended
-	end     time.Time     // while reads wait
+	mu sync.Mutex
+	// length is the budget that remained when the last wait ended.
+	length time.Duration
+	// end is the deadline of the current waits. It is valid while waiting > 0.
+	end     time.Time
 	waiting int
 }
 
-// begin returns when the grace ends. The caller calls done, once, when its wait is over.
+// begin registers a wait, and returns the time at which the budget runs out. The caller must call done exactly once
+// when its wait is over.
 func (g *grace) begin() (end time.Time, done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -36,8 +41,9 @@ func (g *grace) begin() (end time.Time, done func()) {
 	}
 }
 
-// withGrace bounds the reads of a shard that stands still, so that the other shards are examined too. Any goroutine may
-// call it.
+// withGrace returns a context for reading a shard. If the shard is stalled, the context ends when the grace budget runs
+// out, so that one stalled shard cannot keep the doctor from examining the others. withGrace is safe for concurrent
+// use.
 func (d *examination) withGrace(ctx context.Context, stalled bool) (context.Context, context.CancelFunc) {
 	if !stalled {
 		return context.WithCancel(ctx)
@@ -48,8 +54,9 @@ func (d *examination) withGrace(ctx context.Context, stalled bool) (context.Cont
 	return ctx, cancel
 }
 
-// afterElection reads again while the last answer shows an election, as long as the grace lasts, and returns the last
-// answer. A host knows no leader during a hand-over and just after its start, and neither is a fault.
+// afterElection calls read repeatedly while elects reports that the latest response shows an election, and returns the
+// latest response. It gives up when the grace budget runs out. The wait avoids false alarms: a host briefly knows no
+// leader during a leader transfer, and just after its own start.
 func afterElection[T any](
 	ctx context.Context, d *examination, last T, elects func(T) bool, read func(context.Context) (T, error),
 ) T {

@@ -14,7 +14,7 @@ import (
 	"github.com/tierq/tierq/internal/network"
 )
 
-// What /stats answers, as far as the checks need it.
+// These types decode the JSON of a host's /stats page. They have only the fields that the checks need.
 type (
 	queueStats struct {
 		Queue      string           `json:"queue"`
@@ -64,15 +64,16 @@ type (
 
 const statsTimeout = 5 * time.Second
 
-// adminListener is an address of --admin.
+// adminListener is the admin HTTP endpoint of one host, as named by --admin.
 type adminListener struct {
-	addr       string
-	client     *http.Client
-	probeError func() error // waits for the first call; nil if that was answered
+	addr   string
+	client *http.Client
+	// probeError waits for the initial probe and returns its error, or nil if the host answered.
+	probeError func() error
 }
 
-// probeAdmins calls the admin listeners at once, so that the wait for a silent one passes beside the other checks.
-// done ends the calls and the connections.
+// probeAdmins starts a probe of each admin address in the background, so that the wait for an unresponsive host
+// overlaps with the other checks. done cancels the probes, and closes the connections.
 func probeAdmins(ctx context.Context, addrs []string) (all []adminListener, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	hc := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}
@@ -84,7 +85,8 @@ func probeAdmins(ctx context.Context, addrs []string) (all []adminListener, done
 		l.probeError = func() error { <-greeted; return err }
 		calls.Go(func() {
 			defer close(greeted)
-			_, _, err = l.get(ctx, "/stats?queue=.") // No queue has that name, and any answer will do.
+			// No queue can have the name ".", so the request is cheap. Any response counts as success.
+			_, _, err = l.get(ctx, "/stats?queue=.")
 		})
 		all = append(all, l)
 	}
@@ -95,7 +97,8 @@ func probeAdmins(ctx context.Context, addrs []string) (all []adminListener, done
 	}
 }
 
-// examineStats reads /stats of every admin listener and checks each host's own state, and that hosts agree.
+// examineStats reads /stats from every admin address. It checks that each host's state is consistent in itself, and
+// that the hosts agree with each other.
 func (d *examination) examineStats(ctx context.Context, admin []adminListener, queues []examinedQueue) {
 	seen := map[string]seenGroup{}
 	homes := map[string]uint64{}
@@ -120,7 +123,8 @@ func (d *examination) examineStats(ctx context.Context, admin []adminListener, q
 	}
 }
 
-// readAllStats reads the queues at one host, up to the first failure.
+// readAllStats reads /stats for each of the queues from one host. It stops at the first error, and returns the results
+// so far together with that error.
 func (l adminListener) readAllStats(ctx context.Context, queues []examinedQueue) (all []*queueStats, err error) {
 	if err := l.probeError(); err != nil {
 		return nil, err
@@ -172,7 +176,8 @@ func (l adminListener) readStats(ctx context.Context, queue string) (*queueStats
 	return st, nil
 }
 
-// seenGroup is what another host said of a group at an applied index.
+// seenGroup is one host's state of a group at one applied index. Other hosts at the same index must report the same
+// state.
 type seenGroup struct {
 	host, home, epoch, floor uint64
 }
@@ -218,19 +223,22 @@ func (d *examination) examinePartition(st *queueStats, p partitionStats, seen ma
 	}
 }
 
-// examineLog checks the marks of a replica's Raft log, which are read at one moment, after the applied index: none of them may lie
-// above the last entry, or entries are gone that this host has answered for.
+// examineLog checks that a replica's commit index, snapshot index and applied index are not beyond the last entry of
+// its Raft log. A violation means that the host has lost entries that it had acknowledged. The comparison is free of
+// races, because the host reads the log's indexes together, and after the applied index.
 func (d *examination) examineLog(at string, p partitionStats) {
 	if p.LogLast == 0 {
-		return // not known
+		return // The host has not reported the end of its log.
 	}
 	d.check("commit", at, p.Commit <= p.LogLast, resultFail, "index %d is committed, and the log ends at %d", p.Commit, p.LogLast)
 	d.check("snapshot", at, p.Snapshot <= p.LogLast, resultFail, "the snapshot is at index %d, and the log ends at %d", p.Snapshot, p.LogLast)
 	d.check("applied", at, p.Applied <= p.LogLast, resultFail, "index %d is applied, and the log ends at %d", p.Applied, p.LogLast)
 }
 
-// examineLeases checks what a group's home has handed out. The ledger is read a moment after the counters, and takes up later what
-// apply has finished, hence the unresolved ones, and the warning.
+// examineLeases checks the leases at a group's home against the group's limits and counters. The host reads its lease
+// table slightly later than the counters, and the table learns of applied acks with a delay. The comparison with the
+// unfinished messages therefore allows for the acks and expiries that are still pending (Unresolved), and a mismatch
+// there is only a warning.
 func (d *examination) examineLeases(subject string, g groupStats) {
 	h := g.AtHome
 	const lowered = "%d messages are leased, but at most %d are allowed: report this as a bug, unless the limit was " +

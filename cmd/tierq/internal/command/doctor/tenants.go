@@ -11,8 +11,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// examineFleet checks what belongs to no queue, and returns the tenants whose queues are to be examined. The tenant ""
-// is the token's, at a host that is too old to name it.
+// examineFleet runs the checks that concern no particular queue, and returns the tenants whose queues must be examined.
+// The name "" stands for the token's own tenant, if the host is too old to report that tenant's name.
 func examineFleet(ctx context.Context, a *cli.App, c *client.Client, d *examination, allQueues bool) ([]string, error) {
 	st, err := examineHosts(ctx, a, c, d)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// maxEvents is what a host keeps.
+// maxEvents is the number of recent events that each host keeps in memory.
 const maxEvents = 2000
 
 func eventsCommand(a *cli.App) *cobra.Command {
@@ -51,20 +51,21 @@ func eventsCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// hostEvent is one host's event.
+// hostEvent is an event together with the id of the host that reported it.
 type hostEvent struct {
 	host uint64
 	*tierqv1.FleetEvent
 }
 
-// hostEvents is one host's answer.
+// hostEvents is one host's response to ListEvents, or the error from that call.
 type hostEvents struct {
 	host uint64
 	res  *tierqv1.ListEventsResponse
 	err  error
 }
 
-// askEvents asks the hosts side by side, and none that is silent. Each host has hostPatience, or --timeout.
+// askEvents fetches the events of the selected hosts concurrently. A full host that is known to be down is not called,
+// and gets an error instead. Each call has the time limit cli.HostTimeout, or --timeout if that is given.
 func askEvents(ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.ListEventsRequest) ([]*hostEvents, error) {
 	st, err := c.FleetStatus(ctx)
 	if err != nil {
@@ -80,7 +81,7 @@ func askEvents(ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.Lis
 			answers[len(answers)-1].err = code.New(code.Unavailable, "host %d is silent: start it, or see its log", h.Id)
 		}
 	}
-	if len(answers) == 0 { // The host's refusal says why.
+	if len(answers) == 0 { // --host names no known host. Make the call anyway, so that the user gets the fleet's error.
 		answers = append(answers, &hostEvents{host: r.Host})
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(cli.HostTimeout))
@@ -118,7 +119,8 @@ func printEvents(ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.L
 			res.Events, cut = res.Events[older:], true
 		}
 		for _, e := range res.Events {
-			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.Tenant { // an older host does not filter
+			// Filter by tenant here too, because an older host ignores OwnTenant.
+			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.Tenant {
 				events = append(events, hostEvent{id, e})
 			}
 		}
@@ -146,7 +148,7 @@ func printEvents(ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.L
 	return a.Print(t)
 }
 
-// details are a line's fields in order of their names.
+// details formats an event's fields as key=value pairs, sorted by key.
 func details(fields map[string]string) string {
 	var b strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(fields)) {

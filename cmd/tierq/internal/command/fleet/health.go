@@ -9,13 +9,14 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// hostWithHealth is a host of `status` or of `host list`.
+// hostWithHealth is the part that the host messages of `tierq status` and `tierq host list` have in common.
 type hostWithHealth interface {
 	GetHealth() string
 	GetHealthCause() string
 }
 
-// addHealth adds two columns, unless the host that answers has an older version.
+// addHealth appends the columns HEALTH and CAUSE to a table with one row for each host. It adds nothing if the
+// responding host is too old to report health.
 func addHealth[H hostWithHealth](t *cli.Table, hosts []H) {
 	if slices.ContainsFunc(hosts, func(h H) bool { return h.GetHealth() != "" }) {
 		t.Columns = append(t.Columns, "HEALTH", "CAUSE")
@@ -25,7 +26,8 @@ func addHealth[H hostWithHealth](t *cli.Table, hosts []H) {
 	}
 }
 
-// noteHealth says on stderr which disks, engines and links are in trouble. st may be nil.
+// noteHealth prints a note on stderr for each unhealthy disk, Raft engine or network link, and names the hosts that
+// have not joined yet. st may be nil.
 func noteHealth(a *cli.App, st *tierqv1.FleetStatusResponse) {
 	for _, f := range doctor.HealthFindings(st.GetHosts()) {
 		a.Note(f.Detail)
@@ -35,14 +37,14 @@ func noteHealth(a *cli.App, st *tierqv1.FleetStatusResponse) {
 	}
 }
 
-// notePorts says on stderr which hosts are alive, and yet cannot be reached at a port. st may be nil.
+// notePorts prints a note on stderr for each host that is alive, but unreachable on one of its ports. st may be nil.
 func notePorts(a *cli.App, st *tierqv1.FleetStatusResponse) {
 	for _, f := range doctor.PortFindings(st.GetHosts()) {
 		a.Note(f.Subject + ": " + f.Detail)
 	}
 }
 
-// noteColdCatchUp says on stderr which hosts still bring their cold replicas up to date.
+// noteColdCatchUp prints a note on stderr for each host whose cold (idle) replicas are still catching up.
 func noteColdCatchUp(a *cli.App, st *tierqv1.FleetStatusResponse) {
 	for _, h := range st.GetHosts() {
 		if h.ColdComparing {

@@ -68,7 +68,8 @@ func hostDescribe(a *cli.App) *cobra.Command {
 	}
 }
 
-// noteHosts says on stderr which hosts are in trouble.
+// noteHosts fetches the fleet's status, and prints notes on stderr about hosts that are unhealthy, unreachable or
+// catching up.
 func noteHosts(ctx context.Context, a *cli.App, c *client.Client) {
 	st := a.NoteStaleCatalog(ctx, c)
 	noteHealth(a, st)
@@ -89,7 +90,8 @@ func hostTable(l *tierqv1.ListHostsResponse) *cli.Table {
 	return t
 }
 
-// addColdBehind adds a column while cold replicas of some host catch up.
+// addColdBehind appends the column COLD_BEHIND if any host has cold (idle) replicas that are still being compared or
+// catching up.
 func addColdBehind(t *cli.Table, hosts []*tierqv1.FleetHost) {
 	if slices.ContainsFunc(hosts, func(h *tierqv1.FleetHost) bool { return h.ColdBehind > 0 || h.ColdComparing }) {
 		t.Columns = append(t.Columns, "COLD_BEHIND")
@@ -99,7 +101,7 @@ func addColdBehind(t *cli.Table, hosts []*tierqv1.FleetHost) {
 	}
 }
 
-// movingFrom counts the replicas of a host that are being replaced.
+// movingFrom returns how many replicas are being moved off the host. Planned and blocked moves do not count.
 func movingFrom(moves []*tierqv1.ReplicaMove, host uint64) (n int) {
 	for _, m := range moves {
 		if m.FromHost == host && m.Step != "planned" && m.Step != "blocked" {
@@ -184,7 +186,7 @@ func hostDrain(a *cli.App) *cobra.Command {
 	return c
 }
 
-// awaitDrain says what is left whenever that changes, until nothing is.
+// awaitDrain polls until the host has no replicas left, and prints the progress on stderr whenever it changes.
 func awaitDrain(ctx context.Context, a *cli.App, c *client.Client, id uint64) error {
 	said := fmt.Sprintf("the drain of host %d has begun", id)
 	for {
@@ -211,7 +213,8 @@ func awaitDrain(ctx context.Context, a *cli.App, c *client.Client, id uint64) er
 	}
 }
 
-// drainProgress says what a host has left.
+// drainProgress returns a line that describes the replicas and leaders that remain on the host, and whether any
+// replicas remain.
 func drainProgress(l *tierqv1.ListHostsResponse, id uint64) (text string, left bool) {
 	i := slices.IndexFunc(l.Hosts, func(h *tierqv1.FleetHost) bool { return h.Id == id })
 	if i < 0 {

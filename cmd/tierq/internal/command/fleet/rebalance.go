@@ -51,14 +51,15 @@ func rebalanceTable(p *tierqv1.RebalanceResponse) *cli.Table {
 	return t
 }
 
-// rebalance begins moves until none is left, then moves the leaders.
+// rebalance keeps starting replica moves until none is left, and then transfers the leaders. With noWait it returns
+// after starting the first moves.
 func rebalance(ctx context.Context, a *cli.App, c *client.Client, noWait bool) error {
 	said := ""
 	const goOn = ": run `tierq rebalance` again to continue"
 	for {
 		plan, err := c.Rebalance(ctx, false)
 		if err != nil {
-			if said != "" && !cli.IsCancelled(ctx) { // A cancel has its own words.
+			if said != "" && !cli.IsCancelled(ctx) { // After Ctrl-C the caller prints its own advice.
 				a.Note(said + goOn)
 			}
 			return err

@@ -56,7 +56,8 @@ func hostPauseRepair(a *cli.App) *cobra.Command {
 	return c
 }
 
-// addRepairs adds three columns while some host has a repair or a pause.
+// addRepairs appends the columns REPAIR, REPAIR_IN and RETIRED if the fleet reports an automatic repair, or a pause of
+// repairs, for any host.
 func addRepairs(t *cli.Table, l *tierqv1.ListHostsResponse) {
 	if len(l.Repairs) == 0 {
 		return

@@ -49,7 +49,7 @@ func replicateTable(res *tierqv1.ReplicateResponse) *cli.Table {
 	return t
 }
 
-// awaitReplication says what is left whenever that changes, until nothing is.
+// awaitReplication polls until every partition is replicated, and prints the progress on stderr whenever it changes.
 func awaitReplication(ctx context.Context, a *cli.App, c *client.Client, res *tierqv1.ReplicateResponse) error {
 	for said := ""; ; {
 		if text := replicationProgress(res); text != said {

@@ -20,7 +20,8 @@ func dryRunFlag(c *cobra.Command, dryRun *bool) {
 // dryRunExamples is how many of the matching messages a dry run shows.
 const dryRunExamples = 5
 
-// tryFilter counts the stored messages that a filter matches, and shows the first of them.
+// tryFilter implements --dry-run of `group create` and `group configure`. It counts the stored messages that the filter
+// matches, and shows the first few.
 func tryFilter(ctx context.Context, a *cli.App, queue string, filter *tierqv1.Filter) error {
 	if filter.IsEmpty() {
 		return cli.Usagef("--dry-run needs a --filter, such as --filter 'type=order.*'")

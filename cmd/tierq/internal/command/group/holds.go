@@ -40,8 +40,9 @@ func groupHolds(a *cli.App) *cobra.Command {
 	return c
 }
 
-// listHolds reads one hold beyond the limit in a call of its own, because only a page has a cursor, and a cursor may
-// have nothing behind it.
+// listHolds prints up to limit holds, starting at the cursor at. After the limit is reached, it asks for one more hold
+// in a separate call to learn whether the list continues. A cursor alone does not tell, because no holds may follow it.
+// The call must be separate because the API returns a cursor only for a whole page.
 func listHolds(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ListHoldsRequest, at cli.Cursor,
 	limit uint32) error {
 	t := cli.NewTable("SCOPE", "KEY", "UNTIL", "PARTITION", "ADDRESS")

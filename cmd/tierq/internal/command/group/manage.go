@@ -48,7 +48,7 @@ func groupConsumers(a *cli.App) *cobra.Command {
 	return c
 }
 
-// maxLeasedListed is the most messages that the home of one partition lists.
+// maxLeasedListed is the maximum number of leased messages that a host lists for one partition.
 const maxLeasedListed = 1000
 
 func printLeased(a *cli.App, res *tierqv1.ListConsumersResponse, queue, group string) error {
@@ -226,7 +226,8 @@ func groupConfigure(a *cli.App) *cobra.Command {
 				changes := func(have *tierqv1.Group) bool {
 					return have.Config != nil && !proto.Equal(wanted(have), have.Config)
 				}
-				// A command that failed half way has changed only some partitions.
+				// Compare every partition too, because an earlier command may have failed after changing only some of
+				// them.
 				if changes(g) || slices.ContainsFunc(g.Partitions, changes) {
 					cleared := policy.Apply(proto.CloneOf(g.Config))
 					if g, err = c.ConfigureGroup(ctx, args[0], args[1], wanted(g), g.ConfigVersion); err != nil {
@@ -248,7 +249,8 @@ func groupConfigure(a *cli.App) *cobra.Command {
 	return c
 }
 
-// refusePlacement explains the two flags of `group create` that are no options: each has a command of its own.
+// refusePlacement returns a usage error if `group configure` is given --start or --home. These two flags of `group
+// create` are not options, so the error points to `group reset` or `group move`.
 func refusePlacement(c *cobra.Command, queue, group string) error {
 	if f := c.Flags().Lookup("start"); f.Changed {
 		return cli.Usagef("--start is set at creation; %s moves the group there",
@@ -261,7 +263,7 @@ func refusePlacement(c *cobra.Command, queue, group string) error {
 	return nil
 }
 
-// findGroup finds a group by name; "" is the default group.
+// findGroup fetches a queue's group by name. An empty name means the default group.
 func findGroup(ctx context.Context, c *client.Client, queue, name string) (*tierqv1.Group, error) {
 	gs, err := c.ListGroups(ctx, queue)
 	if err != nil {
@@ -295,7 +297,8 @@ A pipe and --json use other column names. There, IN_BACKOFF is the state RETRYIN
 RETRYING counts the messages that were delivered before, including ready ones. WAITING counts the
 receive calls that wait for a message; a terminal shows that column as RECEIVES.`
 
-// explainMoved returns the text for a finished message that lies in the dead-letter queue, and otherwise "".
+// explainMoved returns an explanation for a message that its group counts as finished because it was moved to the
+// dead-letter queue. In all other cases it returns "", and the caller shows the host's explanation.
 func explainMoved(ctx context.Context, c *client.Client, req *tierqv1.ExplainGroupRequest, verdict string) string {
 	if verdict != "finished" || req.Address == 0 {
 		return ""
@@ -307,7 +310,7 @@ func explainMoved(ctx context.Context, c *client.Client, req *tierqv1.ExplainGro
 	res, _ := c.ListMovedLetters(ctx, &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group, Count: true,
 		Letters: &tierqv1.LetterSelection{Partition: req.Partition, Addresses: retry.Addresses}})
 	if res.GetMatched() == 0 {
-		return "" // The host's text names the possibility.
+		return "" // The host's own explanation already mentions that the message may have been moved.
 	}
 	return fmt.Sprintf("the message was moved to the dead-letter queue %s: to bring it back, %s",
 		res.DeadLetterQueue, bulk.DeadLetterAdvice(retry))

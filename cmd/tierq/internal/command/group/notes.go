@@ -10,7 +10,7 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// noteEstimates names the groups whose accounts are not exact.
+// noteEstimates prints a note on stderr for each group whose READY and BLOCKED counts are only estimates.
 func noteEstimates(a *cli.App, groups []*tierqv1.Group) {
 	for _, g := range groups {
 		if g.Account.GetEstimated() {
@@ -20,12 +20,13 @@ func noteEstimates(a *cli.App, groups []*tierqv1.Group) {
 	}
 }
 
-// notePartialGroups says on stderr which groups' sums leave out partitions.
+// notePartialGroups prints a note on stderr for each group that exists in only some of the queue's partitions, because
+// the totals of such a group leave out the other partitions.
 func notePartialGroups(ctx context.Context, a *cli.App, c *client.Client, queue string, groups []*tierqv1.Group) {
 	if len(groups) == 0 || len(groups[0].Partitions) == 0 {
-		return // one partition
+		return // The queue has no groups, or only one partition.
 	}
-	q, _ := c.LocateQueue(ctx, queue) // The table is of use without the note.
+	q, _ := c.LocateQueue(ctx, queue) // A failure only means that the note is left out.
 	for _, g := range groups {
 		if have, want := len(g.Partitions), len(q.GetPartitions()); have < want {
 			a.Note(fmt.Sprintf("group %s is in %d of %d partitions, so its totals leave out the others: complete "+

@@ -48,7 +48,8 @@ func deadList(a *cli.App) *cobra.Command {
 			}
 			cursorIn := in
 			if moved = moved || which.dead.String() != ""; moved {
-				cursorIn = cli.PartitionFlag{} // The cursor is a place in the dead-letter queue.
+				// The cursor is a position in the dead-letter queue, so it need not match --partition.
+				cursorIn = cli.PartitionFlag{}
 			}
 			if err := cmp.Or(which.check(), at.Check(cursorIn, false)); err != nil {
 				return err
@@ -89,7 +90,8 @@ func deadList(a *cli.App) *cobra.Command {
 	return c
 }
 
-// deadFilter selects dead letters.
+// deadFilter holds the flags that select dead letters by reason and age, and the flag that says in which dead-letter
+// queue to look.
 type deadFilter struct {
 	reason string
 	older  time.Duration
@@ -160,14 +162,15 @@ func deadRow(d *tierqv1.DeadLetter, body bool) []any {
 
 const deadSelectionHelp = "Select dead letters by address, with --reason or --older, or with --all."
 
-// deadSelection is what redrive and purge have in common.
+// deadSelection holds the flags with which `dead redrive` and `dead purge` select their dead letters.
 type deadSelection struct {
 	deadFilter
 	in          cli.PartitionFlag
 	group       string
 	all, dryRun bool
 	from, limit uint64
-	next        uint32 // the partition to go on in, when all are meant
+	// next is the partition in which the next call continues, if no --partition is given.
+	next uint32
 }
 
 func (f *deadSelection) add(c *cobra.Command) {
@@ -181,7 +184,8 @@ func (f *deadSelection) add(c *cobra.Command) {
 	f.deadFilter.add(c)
 }
 
-// args reads QUEUE [ADDRESS...] and demands addresses, a filter, or --all, so that a slip does not hit everything.
+// args validates the arguments QUEUE [ADDRESS...], and returns the addresses. It requires addresses, a filter or --all,
+// so that a forgotten argument cannot affect every dead letter.
 func (f *deadSelection) args(args []string) ([]uint64, error) {
 	if err := cli.CheckQueueAndGroup(args[0], f.group); err != nil {
 		return nil, err
@@ -208,8 +212,9 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	return addresses, nil
 }
 
-// repeatUntilDone repeats a call about dead letters until it says that nothing is left, each with the time of a call of its own.
-// A round that fails names where to go on.
+// repeatUntilDone calls round repeatedly until no dead letters are left, or --limit is reached. round makes one API
+// call with its own time limit. It returns the number of dead letters that it processed, and the address to continue
+// from, or 0 at the end. If a later round fails, the user is told the --from value with which to resume.
 func repeatUntilDone(
 	a *cli.App, f *deadSelection, round func(from, limit uint64) (done, next uint64, err error),
 ) error {
@@ -233,7 +238,8 @@ func repeatUntilDone(
 	}
 }
 
-// addressesFrom is what is left of named addresses, in their order, from one on; 0 is all.
+// addressesFrom returns the part of addresses that begins with from, in the original order. It returns all addresses if
+// from is 0.
 func addressesFrom(addresses []uint64, from uint64) []uint64 {
 	if i := slices.Index(addresses, from); i >= 0 {
 		return addresses[i:]
@@ -241,7 +247,8 @@ func addressesFrom(addresses []uint64, from uint64) []uint64 {
 	return addresses
 }
 
-// startUnlessListed is an address to go on from where none are named.
+// startUnlessListed returns the FromAddress for a request. That is from if the user has listed no addresses, and
+// otherwise 0, because a request cannot have both.
 func startUnlessListed(addresses []uint64, from uint64) uint64 {
 	if len(addresses) > 0 {
 		return 0
@@ -293,7 +300,8 @@ func deadPurge(a *cli.App) *cobra.Command {
 	return c
 }
 
-// purgeInGroup removes or counts the selected letters in the group itself. The number also holds after an error.
+// purgeInGroup deletes the selected dead letters that are still in the group, or only counts them with --dry-run. The
+// returned count is valid even after an error.
 func purgeInGroup(ctx context.Context, a *cli.App, c *client.Client, f *deadSelection, name string,
 	addresses []uint64) (n uint64, err error) {
 	err = repeatUntilDone(a, f, func(from, limit uint64) (uint64, uint64, error) {

@@ -13,7 +13,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// givenName is a flag's text, which may be empty.
+// givenName is the value of a flag that names a queue. It distinguishes an empty value from a missing flag, for which
+// given is nil.
 type givenName struct{ given *string }
 
 // String implements pflag.Value.
@@ -37,7 +38,9 @@ func (f *deadFilter) selection(in cli.PartitionFlag, addresses []uint64) *tierqv
 	}
 }
 
-// deadLetterQueue names the queue in which a group may have letters; "" if there is none, or no host tells.
+// deadLetterQueue returns the queue in which to look for a group's moved dead letters: the value of
+// --dead-letter-queue, or else the group's configured queue. It returns "" if the group has none, or if the lookup
+// fails.
 func (f *deadFilter) deadLetterQueue(ctx context.Context, c *client.Client, name, group string) string {
 	if f.dead.given != nil {
 		return *f.dead.given
@@ -51,7 +54,7 @@ func (f *deadFilter) deadLetterQueue(ctx context.Context, c *client.Client, name
 	return ""
 }
 
-// listMoved prints the letters that lie in the dead-letter queue.
+// listMoved prints the group's dead letters that were moved to the dead-letter queue.
 func listMoved(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ListMovedLettersRequest) error {
 	var rows []*tierqv1.DeadLetter
 	for limit, more := req.Limit, true; more && uint32(len(rows)) < limit; more = req.FromAddress != 0 {
@@ -69,7 +72,8 @@ func listMoved(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.L
 	return a.Print(deadTable(a, rows))
 }
 
-// noteMoved says on stderr that a list has left out the letters in the dead-letter queue.
+// noteMoved tells the user on stderr if the dead-letter queue holds more of the group's dead letters, which the
+// preceding output has left out.
 func noteMoved(ctx context.Context, a *cli.App, c *client.Client, f *deadFilter, req *tierqv1.ListMovedLettersRequest) {
 	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
 	defer cancel()
@@ -98,7 +102,7 @@ func noteMoved(ctx context.Context, a *cli.App, c *client.Client, f *deadFilter,
 		advice.Command("tierq dead list %s --group %s --moved", req.Queue, cmp.Or(req.Group, queue.DefaultGroup))))
 }
 
-// countMoved counts the selected letters in the dead-letter queue, up to a limit that is not 0.
+// countMoved counts the selected dead letters in the dead-letter queue. It stops counting at limit, unless limit is 0.
 func (f *deadSelection) countMoved(ctx context.Context, c *client.Client, name string, addresses []uint64,
 	limit uint64) (n uint64, err error) {
 	req := &tierqv1.ListMovedLettersRequest{
@@ -112,7 +116,8 @@ func (f *deadSelection) countMoved(ctx context.Context, c *client.Client, name s
 	return min(n, cmp.Or(limit, n)), err
 }
 
-// purgeMoved removes or counts the selected letters in the dead-letter queue. The number also holds after an error.
+// purgeMoved deletes the selected dead letters from the dead-letter queue, or only counts them with --dry-run. The
+// returned count is valid even after an error.
 func (f *deadSelection) purgeMoved(ctx context.Context, c *client.Client, name string,
 	addresses []uint64) (n uint64, err error) {
 	if f.dryRun {

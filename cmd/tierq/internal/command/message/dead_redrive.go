@@ -19,7 +19,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// redriveRun is one run of `dead redrive`.
+// redriveRun holds the flags and arguments of one run of `tierq dead redrive`. A redrive normally runs as a background
+// task in the fleet, which covers both the group and its dead-letter queue. If that is unnecessary or impossible, the
+// command redrives the dead letters in the group by direct calls.
 type redriveRun struct {
 	app *cli.App
 	deadSelection
@@ -54,22 +56,26 @@ func deadRedrive(a *cli.App) *cobra.Command {
 	return c
 }
 
-// inGroupOnly says that the fleet has no redrive for what is asked.
+// inGroupOnly reports whether the request is one that a background redrive does not support: it has --from, or too many
+// addresses. Only the dead letters that are still in the group can then be redriven.
 func (r *redriveRun) inGroupOnly() bool {
 	return r.from > 0 || len(r.addresses) > catalog.MaxRedriveAddresses
 }
 
-// lacksRedrives says whether a refusal comes from a fleet that is not wholly upgraded, or has no room for a redrive.
+// lacksRedrives reports whether err means that the fleet cannot start a background redrive, because some hosts are too
+// old, or because it has reached its limit of redrives.
 func lacksRedrives(err error) bool {
 	e := code.Of(err)
 	return e != nil && (e.Code == code.LimitReached || connect.CodeOf(e.Cause) == connect.CodeUnimplemented)
 }
 
-// deadQueueTimeout is how long a dead-letter queue gets to show that it has a quorum.
+// deadQueueTimeout is the time limit for a probe of the dead-letter queue. A queue that does not answer in this time is
+// assumed to have no quorum.
 const deadQueueTimeout = 2 * time.Second
 
-// affectsOnlyMoved says whether a failure concerns only the moved letters. Letters gather in the group just when the
-// dead-letter queue has no quorum.
+// affectsOnlyMoved reports whether err prevents only the redrive of the moved dead letters, so that those in the group
+// can still be redriven. This matters because dead letters pile up in the group exactly when the dead-letter queue has
+// no quorum.
 func (r *redriveRun) affectsOnlyMoved(ctx context.Context, c *client.Client, err error) bool {
 	if e := code.Of(err); e == nil || lacksRedrives(err) || e.Code.Info().Class == code.ClassPermanent {
 		return lacksRedrives(err)
@@ -93,7 +99,8 @@ func (r *redriveRun) run(ctx context.Context, c *client.Client) error {
 		if err != nil {
 			return err
 		}
-		if found.GetMatched() == uint64(len(r.addresses)) && r.rate == 0 { // One call does it.
+		if found.GetMatched() == uint64(len(r.addresses)) && r.rate == 0 {
+			// All listed messages are still in the group, so one direct call is enough.
 			return r.runFromClient(ctx, c, nil)
 		}
 	}
@@ -125,7 +132,8 @@ func (r *redriveRun) printCounts(redriven, skipped uint64) error {
 	return r.app.PrintOne(t)
 }
 
-// runFromClient redrives the letters in the group by calls of this process. refusal is why the fleet does not do so.
+// runFromClient redrives the dead letters in the group by direct calls from this process, without a background redrive.
+// refusal is the error with which the fleet refused a background redrive, or nil if none was requested.
 func (r *redriveRun) runFromClient(ctx context.Context, c *client.Client, refusal error) error {
 	sum, err := r.inGroup(ctx, c, false)
 	if err == nil {
@@ -137,7 +145,9 @@ func (r *redriveRun) runFromClient(ctx context.Context, c *client.Client, refusa
 	return errors.Join(r.printCounts(sum.GetRedriven(), sum.GetSkipped()), err)
 }
 
-// reportLeftOut tells of a refusal that has kept moved letters out. It is an error if no other letter was found.
+// reportLeftOut tells the user that refusal has kept the moved dead letters out of the redrive. If no other dead
+// letters were found, it returns refusal as the command's error instead of printing a note. It does nothing if the
+// group has no dead-letter queue.
 func (r *redriveRun) reportLeftOut(ctx context.Context, c *client.Client, refusal error, found uint64) error {
 	if refusal == nil {
 		return nil
@@ -161,7 +171,8 @@ func (r *redriveRun) reportLeftOut(ctx context.Context, c *client.Client, refusa
 	return nil
 }
 
-// inGroup redrives or counts the letters that lie in the group itself. The sum also holds after an error.
+// inGroup redrives the dead letters that are still in the group, or only counts them if dryRun is set. The returned
+// totals are valid even after an error.
 func (r *redriveRun) inGroup(ctx context.Context, c *client.Client,
 	dryRun bool) (*tierqv1.RedriveDeadLettersResponse, error) {
 	sum, f := &tierqv1.RedriveDeadLettersResponse{}, r.deadSelection
@@ -182,7 +193,8 @@ func (r *redriveRun) inGroup(ctx context.Context, c *client.Client,
 	return sum, err
 }
 
-// count is the dry run.
+// count implements --dry-run. It prints how many dead letters match, in the group and in its dead-letter queue
+// together.
 func (r *redriveRun) count(ctx context.Context, c *client.Client) error {
 	sum, err := r.inGroup(ctx, c, true)
 	matched := sum.GetMatched()
@@ -201,11 +213,12 @@ func (r *redriveRun) count(ctx context.Context, c *client.Client) error {
 	return errors.Join(printMatched(r.app, matched), err)
 }
 
-// warnIfNoRoom says if moved letters would wait for room. Their size is taken to be the mean of the dead-letter queue.
+// warnIfNoRoom warns if the source queue is too full to take back all moved dead letters, in which case the redrive
+// would wait for space. It estimates their size from the average message size in the dead-letter queue.
 func (r *redriveRun) warnIfNoRoom(ctx context.Context, c *client.Client, moved uint64) {
 	q, err := c.DescribeQueue(ctx, r.queue)
 	if err != nil {
-		return // The count stands without the hint.
+		return // A failure only means that the warning is left out.
 	}
 	o := queue.QueueOptions{MaxMessages: q.GetOptions().GetMaxMessages(), MaxBytes: q.GetOptions().GetMaxBytes()}
 	if q.GetOptions().GetOverflow() == tierqv1.Overflow_OVERFLOW_DROP_OLDEST {

@@ -20,7 +20,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// The pauses between two looks at a redrive double from the first to the last.
+// The interval for polling a redrive starts at firstRedrivePoll, and doubles up to lastRedrivePoll.
 const firstRedrivePoll, lastRedrivePoll = 10 * time.Millisecond, 500 * time.Millisecond
 
 func deadStatus(a *cli.App) *cobra.Command {
@@ -77,7 +77,8 @@ func deadCancel(a *cli.App) *cobra.Command {
 	return c
 }
 
-// withRedrives runs f with the redrives that QUEUE [ID] and a group name.
+// withRedrives fetches the redrives that the arguments QUEUE [ID] select, keeps those of group if that is set, and runs
+// f with them.
 func withRedrives(ctx context.Context, a *cli.App, args []string, group string,
 	f func(context.Context, *client.Client, []*tierqv1.Redrive) error) error {
 	if err := cli.CheckQueueAndGroup(args[0], group); err != nil {
@@ -124,7 +125,7 @@ func redriveTable(all ...*tierqv1.Redrive) *cli.Table {
 	return t
 }
 
-// outcomeOf is the error of a redrive that has ended without being complete.
+// outcomeOf returns an error if the redrive has failed or was cancelled, and otherwise nil.
 func outcomeOf(r *tierqv1.Redrive) error {
 	switch r.GetState() {
 	case tierqv1.RedriveState_REDRIVE_STATE_FAILED:
@@ -135,8 +136,8 @@ func outcomeOf(r *tierqv1.Redrive) error {
 	return nil
 }
 
-// followRedrive shows the progress of a redrive until that ends, and returns the last that is known. It gives up when the
-// redrive has had a problem, and no progress, for --timeout.
+// followRedrive shows the progress of a redrive until it ends, and returns its last known state. It gives up if the
+// redrive reports a problem and makes no progress for --timeout.
 func followRedrive(ctx context.Context, a *cli.App, c *client.Client, name string,
 	r *tierqv1.Redrive) (*tierqv1.Redrive, error) {
 	if !isActive(r) {

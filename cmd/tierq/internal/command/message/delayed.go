@@ -72,13 +72,15 @@ func listDelayed(
 	}
 	cli.AddColumnIfUsed(t, "PRIORITY", rows, (*tierqv1.DelayedMessage).GetPriority)
 	if next != nil {
-		last := rows[len(rows)-1] // This list goes on behind a message, not at one.
+		// The cursor of this list names the last row shown, and not the next row as in other lists.
+		last := rows[len(rows)-1]
 		return a.PrintPage(t, cli.Cursor{Partition: last.Partition, Address: last.Address, DueMs: last.VisibleUnixMs})
 	}
 	return a.Print(t)
 }
 
-// delayedArgs checks QUEUE ADDRESS and --due.
+// delayedArgs validates the arguments QUEUE ADDRESS and the flag --due. It returns the address, and the expected due
+// time in Unix milliseconds, which is 0 without --due.
 func delayedArgs(args []string, due string) (address, expected uint64, err error) {
 	if err := cli.CheckName("queue", args[0]); err != nil {
 		return 0, 0, err

@@ -90,7 +90,8 @@ func bulkCommand(a *cli.App, act tierqv1.Act, verb, short, more string) *cobra.C
 	return c
 }
 
-// bulkRequests divides an act on addresses into requests of one partition each.
+// bulkRequests returns the requests for a bulk operation. words are the addresses from the command line. Without
+// addresses the result is req alone. Otherwise each request has at most cli.MaxPage addresses, all of one partition.
 func bulkRequests(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierqv1.ActOnMessagesRequest, _ error) {
 	if len(words) == 0 {
 		req.Query = cmp.Or(req.Query, &tierqv1.MessageQuery{})
@@ -120,7 +121,9 @@ func bulkRequests(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*t
 		for part := range slices.Chunk(named, cli.MaxPage) {
 			one := proto.CloneOf(req)
 			if len(named) > cli.MaxPage {
-				one.ToAddress = named[len(named)-1] // keeps the keys closed between the calls
+				// ToAddress announces that more calls will follow. The host keeps the affected keys blocked until the
+				// last call, so that none of the remaining messages is delivered in between.
+				one.ToAddress = named[len(named)-1]
 			}
 			if one.Addresses = part; p != unnamed {
 				one.Partition = new(uint32(p))
@@ -131,7 +134,8 @@ func bulkRequests(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*t
 	return calls, nil
 }
 
-// runBulk makes the calls, and prints the sums.
+// runBulk sends the requests of a bulk operation, prints the totals, and reports the messages that were skipped because
+// they are leased.
 func runBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest) error {
 	first := calls[0]
 	sum, err := bulk.Run(ctx, a, calls)
@@ -158,17 +162,20 @@ func runBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequ
 	} else if printErr != nil || left == nil {
 		return printErr
 	}
-	if first.DryRun || first.Act == tierqv1.Act_ACT_RETRY { // A held message is being tried already.
+	if first.DryRun || first.Act == tierqv1.Act_ACT_RETRY {
+		// Skipped messages are no failure here: a dry run changes nothing, and a leased message needs no retry because
+		// it is already being processed.
 		a.Note(left.Error())
 		return nil
 	}
 	return left
 }
 
-// maxLeasedListed is how many held messages a person is told of.
+// maxLeasedListed is the maximum number of skipped, leased messages that the note on stderr names individually.
 const maxLeasedListed = 5
 
-// reportLeased adds the held messages to the JSON of a table, and returns the sentence about them.
+// reportLeased adds the leased messages that a bulk operation has skipped to the JSON of t, and returns an error that
+// names them. It returns nil if none were skipped.
 func reportLeased(t *cli.Table, sum *tierqv1.ActOnMessagesResponse) error {
 	if sum.Held == 0 {
 		return nil

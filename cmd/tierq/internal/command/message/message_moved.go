@@ -14,13 +14,15 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// A search, an act and an explanation see one queue. The notes here point to the letters that have left it.
+// A search or a bulk operation sees only one queue, and so misses the dead letters that were moved to a dead-letter
+// queue. The functions in this file print notes that point the user to those messages.
 
 func asksForDead(q *tierqv1.MessageQuery) bool {
 	return slices.Contains(q.GetStates(), tierqv1.MessageState_MESSAGE_STATE_DEAD)
 }
 
-// withNoteClient runs the calls of a note, whose failure leaves the command's result as it is.
+// withNoteClient runs note with a client and the time limit cli.NoteTimeout. It ignores all errors, because a note must
+// not change the command's result.
 func withNoteClient(ctx context.Context, a *cli.App, note func(context.Context, *client.Client)) {
 	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
 	defer cancel()
@@ -40,7 +42,9 @@ func noteMovedAfterSearch(ctx context.Context, a *cli.App, req *tierqv1.FindMess
 	})
 }
 
-// noteMovedAfterBulk follows an act that has matched so many messages.
+// noteMovedAfterBulk prints a note if a retry or a removal may have missed moved dead letters. That is possible if the
+// operation selected the state dead, or matched fewer messages than the user listed. matched is the number of messages
+// that it matched.
 func noteMovedAfterBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest, matched uint64) {
 	named := 0
 	for _, req := range calls {
@@ -57,8 +61,9 @@ func noteMovedAfterBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnM
 	})
 }
 
-// noteMovedForRequest advises a command that takes no more letters than the act has asked for. If the commands for dead
-// letters lack one of its conditions, that is the list.
+// noteMovedForRequest prints a note about the moved dead letters that req has missed. The suggested command must never
+// affect more messages than req asked for. So the note suggests `dead redrive` or `dead purge` only if those commands
+// can express all conditions of req, and otherwise suggests `dead list`.
 func noteMovedForRequest(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ActOnMessagesRequest) {
 	q := cmp.Or(req.Query, &tierqv1.MessageQuery{})
 	list := &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group, Count: true,

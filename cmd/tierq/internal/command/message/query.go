@@ -16,7 +16,7 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// queryFlags are the conditions by which browse and the acts choose messages.
+// queryFlags holds the flags with which `tierq browse` and the subcommands of `tierq message` select messages.
 type queryFlags struct {
 	key, text, since, until, reason, consumer string
 	headers, clauses, states                  []string
@@ -38,8 +38,8 @@ func (f *queryFlags) add(c *cobra.Command) {
 	fs.StringVar(&f.consumer, "consumer", "", "only messages that are leased to this consumer")
 }
 
-// query returns nil without a condition. An empty value is refused: an unset variable of a script would widen the
-// query.
+// query builds a message query from the flags, or returns nil if no condition was given. A flag with an empty value is
+// refused, because an unset variable in a script would otherwise select more messages than intended.
 func (f *queryFlags) query(c *cobra.Command) (*tierqv1.MessageQuery, error) {
 	for _, name := range [...]string{"key", "text", "since", "until", "state", "reason", "consumer"} {
 		if flag := c.Flags().Lookup(name); flag.Changed && (flag.Value.String() == "" || name == "state" &&
@@ -72,7 +72,8 @@ func (f *queryFlags) query(c *cobra.Command) (*tierqv1.MessageQuery, error) {
 	return q, nil
 }
 
-// find is browse with a query or a group. A search that fails on its way prints what it has, and where to go on.
+// find implements `tierq browse` with conditions or a group. If the search fails part way, find prints the messages
+// found so far, and the cursor with which to continue.
 func find(ctx context.Context, a *cli.App, req *tierqv1.FindMessagesRequest, limit uint32) error {
 	var found []*tierqv1.FoundMessage
 	var searched uint64

@@ -85,7 +85,7 @@ func (f *receiveFlags) check() error {
 	return nil
 }
 
-// receiver is one `receive`.
+// receiver holds the state and the counters of one run of `tierq receive`.
 type receiver struct {
 	a     *cli.App
 	c     *client.Client
@@ -96,7 +96,7 @@ type receiver struct {
 	received, acked, refused, unknown int
 }
 
-// maxReceive bounds one receive call.
+// maxReceive is the maximum number of messages that one Receive call asks for.
 const maxReceive = 256
 
 func receive(ctx context.Context, a *cli.App, queue string, f receiveFlags) error {
@@ -130,7 +130,7 @@ func (r *receiver) run(ctx context.Context) error {
 		}
 		switch {
 		case ctx.Err() != nil && r.f.follow && (err == nil || code.Of(err) != nil):
-			return nil // stopped by the user
+			return nil // Ctrl-C is the normal way to end --follow.
 		case err != nil && r.f.follow && isTemporary(err):
 			r.a.Note(cli.ErrorLine(code.Of(err)) + " (retrying)")
 			backOff(ctx, code.Of(err), refusals)
@@ -146,13 +146,14 @@ func (r *receiver) run(ctx context.Context) error {
 			}
 			return nil
 		case n > 0 && !r.f.follow:
-			r.f.wait = 0 // what is there has come; more is not waited for
+			r.f.wait = 0 // Some messages have arrived, so further calls take only what is ready and do not wait.
 		}
 	}
 }
 
-// backOff waits before the repeat of a receive, because some refusals come at once. The pause doubles from 0.1 s to
-// 1.6 s with the number of earlier refusals, less some jitter, and is at least what the host has asked for.
+// backOff sleeps before a failed receive is retried, because some errors return immediately and would cause a busy
+// loop. The pause doubles from 0.1 s to 1.6 s with the number of earlier failures, and jitter shortens it by up to
+// half. It is never shorter than the retry delay that the host has asked for.
 func backOff(ctx context.Context, e *code.Error, earlier int) {
 	bound := 100 * time.Millisecond << min(earlier, 4)
 	select {
@@ -161,7 +162,8 @@ func backOff(ctx context.Context, e *code.Error, earlier int) {
 	}
 }
 
-// isTemporary reports whether following goes on after err: somebody is being elected or restarted.
+// isTemporary reports whether err is likely to pass, as during a leader election or a host's restart. With --follow,
+// the command retries after such an error.
 func isTemporary(err error) bool {
 	e := code.Of(err)
 	if e == nil || errors.Is(err, client.ErrTokenRefused) {
@@ -171,10 +173,13 @@ func isTemporary(err error) bool {
 	case code.ClassTransient, code.ClassRenegotiate, code.ClassNoop:
 		return true
 	}
-	return e.Code == code.Divergent || e.IsUnreadable() // The home moves to a sound replica, or is healed.
+	// These errors come from a damaged replica. They pass when the group's home moves to a healthy replica, or the
+	// replica is repaired.
+	return e.Code == code.Divergent || e.IsUnreadable()
 }
 
-// round does one receive: take, write, flush, and only then ack.
+// round receives one batch of messages, writes and flushes them, and only then acks them if --ack is given. It returns
+// the number of messages.
 func (r *receiver) round(ctx context.Context) (int, error) {
 	n := maxReceive
 	if r.f.max > 0 {
@@ -204,7 +209,8 @@ func (r *receiver) round(ctx context.Context) (int, error) {
 	return len(ds), nil
 }
 
-// ack finishes what was written, also when the user has just stopped the program.
+// ack acknowledges messages that have been written to stdout. It ignores a cancellation of ctx, so that messages
+// printed just before Ctrl-C are not delivered again.
 func (r *receiver) ack(ctx context.Context, ds []*client.Delivery) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.a.TimeoutOr(10*time.Second))
 	defer cancel()

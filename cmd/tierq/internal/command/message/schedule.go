@@ -30,7 +30,7 @@ func scheduleCommand(a *cli.App) *cobra.Command {
 		scheduleRun(a), scheduleDelete(a))
 }
 
-// scheduleArgs checks QUEUE SCHEDULE.
+// scheduleArgs is a cobra Args function that validates the names in the arguments QUEUE SCHEDULE.
 func scheduleArgs(c *cobra.Command, args []string) error {
 	if err := cli.QueueArgs(c, args); err != nil {
 		return err
@@ -69,7 +69,8 @@ func schedulePut(a *cli.App) *cobra.Command {
 	return withScheduleFlags(a, c, (*client.Client).PutSchedule)
 }
 
-// createSchedule puts a schedule unless its name is taken. The API has no conditional put, so it looks first.
+// createSchedule stores a schedule unless one with that name exists. An identical schedule counts as success, and a
+// different one is an error. The API has no conditional put, so the function looks the name up first.
 func createSchedule(c *client.Client, ctx context.Context,
 	req *tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error) {
 	have, err := c.LookUpSchedule(ctx, req.Queue, req.Name)
@@ -87,11 +88,12 @@ func createSchedule(c *client.Client, ctx context.Context,
 	return &tierqv1.PutScheduleResponse{Schedule: have}, nil
 }
 
-// scheduleWriter stores a schedule.
+// scheduleWriter is a function that stores a schedule: either createSchedule or Client.PutSchedule.
 type scheduleWriter func(*client.Client, context.Context,
 	*tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error)
 
-// withScheduleFlags completes a command that stores the schedule of its flags.
+// withScheduleFlags completes c as `schedule create` or `schedule put`. It adds the flags that define a schedule, and a
+// RunE function that stores the schedule with write.
 func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobra.Command {
 	var f scheduleFlags
 	c.Args = scheduleArgs
@@ -132,7 +134,7 @@ func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobr
 	return c
 }
 
-// check completes the specification from the flags.
+// check validates the flags, and fills in the remaining fields of f.spec from them.
 func (f *scheduleFlags) check() error {
 	missed := slices.Index(definitions.MissedWords, f.missed)
 	switch {
@@ -198,7 +200,8 @@ func scheduleDescribe(a *cli.App) *cobra.Command {
 				return cmp.Or(err, api.UnknownSchedule(a.Tenant, args[0], args[1]))
 			}
 			t, spec := scheduleTable([]*tierqv1.Schedule{s}), s.Spec.Canonical()
-			if !a.JSON { // JSON has these as fields already.
+			if !a.JSON {
+				// Only the text output needs these columns, because scheduleTable already adds them to the JSON.
 				var headers []string
 				for _, h := range spec.Headers {
 					headers = append(headers, h.Name+"="+string(h.Value))
@@ -224,7 +227,7 @@ func scheduleTable(list []*tierqv1.Schedule) *cli.Table {
 			when = "every " + cli.FormatMillis(spec.EveryMs)
 		}
 		zone, err := timetable.LoadZone(spec.Zone)
-		if err != nil { // The host has a newer database.
+		if err != nil { // The host has a newer time zone database that knows this zone. Show the times in UTC instead.
 			zone = time.UTC
 		}
 		local := func(ms uint64) any {

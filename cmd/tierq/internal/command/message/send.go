@@ -112,7 +112,8 @@ func sendCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// message is what all messages of one send share.
+// message validates the flags, and returns a message without a body. It has the key, headers and other settings that
+// all messages of this send share.
 func (f *sendFlags) message() (client.Message, error) {
 	m := client.Message{Delay: f.delay, TTL: f.ttl, Priority: uint8(f.priority)}
 	if f.priority < 0 || f.priority > client.MaxPriority {
@@ -160,7 +161,7 @@ func parseHeaders(flags []string) (headers []client.Header, _ error) {
 
 const sendTimeout = 60 * time.Second
 
-// sendFromInput publishes a file or stdin, whole or line by line.
+// sendFromInput publishes the contents of a file or of stdin, either as one message or as one message for each line.
 func sendFromInput(ctx context.Context, a *cli.App, queue string, m client.Message, f sendFlags,
 	on client.PublishOptions) error {
 	in, err := openInput(ctx, a, f.file)
@@ -185,7 +186,7 @@ func sendOne(ctx context.Context, a *cli.App, queue string, m client.Message, on
 	if err != nil {
 		return err
 	}
-	o.FailFast = a.Timeout == 0 // somebody who names a time wants it used
+	o.FailFast = a.Timeout == 0 // A user who gives --timeout wants the command to keep retrying for that long.
 	o.PublishTimeout = a.TimeoutOr(sendTimeout)
 	o.OnPublishRefused = noteWaits(a, o.PublishTimeout)
 	return cli.WithNewClient(ctx, o, func(ctx context.Context, c *client.Client) error {
@@ -202,7 +203,8 @@ func sendOne(ctx context.Context, a *cli.App, queue string, m client.Message, on
 	})
 }
 
-// lineSender is one `send --lines`. Lines are published in the reader's goroutine, answers counted in another.
+// lineSender holds the state of one run of `tierq send --lines`. One goroutine reads and publishes the lines, and
+// another waits for the results and counts them.
 type lineSender struct {
 	queue string
 	c     *client.Client
@@ -212,18 +214,21 @@ type lineSender struct {
 	window *sendWindow
 
 	read, acked, duplicates, refused, unknown, bytes atomic.Int64
-	readBytes                                        atomic.Int64 // of the lines that were read, counted as bytes is
-	first                                            error        // of the answers; read after the counter is done
-	failed                                           atomic.Bool
+	// readBytes is the size of the lines read so far. Like bytes, it counts one extra byte for each line end.
+	readBytes atomic.Int64
+	// first is the first publish error. Read it only after the counting goroutine has finished.
+	first  error
+	failed atomic.Bool
 }
 
-// maxLinesInFlight bounds the lines that are read and not answered yet; the client's own buffer bounds their bytes.
+// maxLinesInFlight is the maximum number of lines that have been read but not confirmed yet. The client's own buffer
+// limits their size in bytes.
 const maxLinesInFlight = 16384
 
-// cancelGrace is how long a cancelled send waits for the answers to the lines that it has read.
+// cancelGrace is how long a send still waits after Ctrl-C for the results of the lines that it has already published.
 const cancelGrace = 5 * time.Second
 
-// sentLine is one line on its way.
+// sentLine is a published line whose result is still pending.
 type sentLine struct {
 	future *client.Future
 	bytes  int
@@ -254,13 +259,15 @@ func sendLines(ctx context.Context, a *cli.App, queue string, m client.Message, 
 }
 
 func (s *lineSender) line() (int64, int64, string) {
-	// The input may be larger than its lines, by CRs or as UTF-16.
+	// Progress is the confirmed fraction of the lines read, scaled to the input bytes consumed. Scaling is needed
+	// because CRs or UTF-16 make the input larger than its lines.
 	in, acked := s.lines.in, float64(s.bytes.Load())/float64(max(s.readBytes.Load(), 1))
 	return int64(acked * float64(in.taken.Load())), in.size, fmt.Sprintf("%d acked, %d in flight, %d duplicates",
 		s.acked.Load(), s.read.Load()-s.acked.Load()-s.refused.Load()-s.unknown.Load(), s.duplicates.Load())
 }
 
-// run publishes line by line until the input ends, a line fails for good, or ctx ends, and waits for all answers.
+// run publishes lines until the input ends, a publish fails permanently, or ctx ends. It then waits for the results of
+// all published lines.
 func (s *lineSender) run(ctx context.Context) error {
 	futures := make(chan sentLine, maxLinesInFlight)
 	patience, release := outlasting(ctx, cancelGrace)
@@ -304,7 +311,8 @@ func (s *lineSender) publish(ctx context.Context, futures chan<- sentLine) error
 	return nil
 }
 
-// count waits for one answer, until ctx or the client's time for a publish ends.
+// count waits for the result of one publish, and updates the counters. The wait ends early if ctx ends, or if the
+// client's publish timeout expires.
 func (s *lineSender) count(ctx context.Context, f sentLine) {
 	p, err := f.future.Wait(ctx)
 	defer s.window.leave(p.Elapsed)
@@ -328,15 +336,16 @@ func (s *lineSender) count(ctx context.Context, f sentLine) {
 	s.failed.Store(true)
 }
 
-// outlasting returns a context that ends some time after ctx, or with release.
+// outlasting returns a context that is cancelled the duration by after ctx ends, or as soon as release is called.
 func outlasting(ctx context.Context, by time.Duration) (_ context.Context, release func()) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
 	return longer, func() { stop(); cancel() }
 }
 
-// noteWaits returns a client.Options.OnPublishRefused that says on stderr why a send waits, once for each reason. It
-// leaves out refusals that pass by themselves, such as those of an election.
+// noteWaits returns a callback for client.Options.OnPublishRefused that tells the user on stderr why a send is waiting,
+// such as a full queue. The callback reports each reason only once. It ignores errors that pass by themselves, such as
+// those during an election.
 func noteWaits(a *cli.App, timeout time.Duration) func(string, *code.Error) {
 	var said sync.Map
 	return func(_ string, e *code.Error) {

@@ -9,10 +9,11 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// maxAtomicLines bounds the lines of one `send --atomic`.
+// maxAtomicLines is the maximum number of lines that `tierq send --atomic` accepts.
 const maxAtomicLines = 8192
 
-// conditions are what one publish may depend on.
+// conditions returns the publish options that --atomic, --partition and --expect-last select. changed reports whether a
+// flag was given.
 func (f *sendFlags) conditions(changed func(string) bool) client.PublishOptions {
 	o := client.PublishOptions{Atomic: f.atomic, Partition: f.in.Number}
 	if changed("expect-last") {

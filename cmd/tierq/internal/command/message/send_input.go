@@ -15,16 +15,19 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// sendInput is the file or the stdin that a send reads.
+// sendInput is the input of `tierq send`, either a file or stdin. It counts the bytes read, for the progress line.
 type sendInput struct {
 	name  string
 	r     io.Reader
 	close func() error
-	size  int64        // 0 if unknown
-	taken atomic.Int64 // bytes that were read
+	// size is the input's size in bytes, or 0 if that is unknown.
+	size int64
+	// taken is the number of bytes read so far.
+	taken atomic.Int64
 }
 
-// openInput opens the file of --file. Without a path, or with "-", the input is stdin. Reads end with ctx.
+// openInput opens the file that --file names, or stdin if path is empty or "-". A blocked read of the input returns
+// when ctx ends.
 func openInput(ctx context.Context, a *cli.App, path string) (*sendInput, error) {
 	if path == "" || path == "-" {
 		stdin := cli.ContextReader(ctx, a.In)
@@ -46,7 +49,8 @@ func (in *sendInput) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// body returns the whole input, byte for byte.
+// body reads the whole input unchanged, as the body of one message. It fails if the input exceeds the maximum message
+// size.
 func (in *sendInput) body() ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(in, client.MaxBodyBytes+1))
 	if err != nil {
@@ -60,7 +64,7 @@ func (in *sendInput) body() ([]byte, error) {
 	return body, nil
 }
 
-// lineReader cuts an input into the bodies of `send --lines`.
+// lineReader splits an input into lines, which are the message bodies of `tierq send --lines`.
 type lineReader struct {
 	in    *sendInput
 	r     *bufio.Reader
@@ -69,7 +73,8 @@ type lineReader struct {
 	warn  func(string)
 }
 
-// lines reads the input as a text file of any system, or if raw as bytes in which only a line feed is special.
+// lines returns a reader of the input's lines. By default it treats the input as text: it accepts LF and CR LF, drops a
+// byte order mark, and converts UTF-16. If raw is set, it splits at LF and changes nothing else.
 func (in *sendInput) lines(raw bool, warn func(string)) *lineReader {
 	var r io.Reader = in
 	if !raw {
@@ -78,7 +83,8 @@ func (in *sendInput) lines(raw bool, warn func(string)) *lineReader {
 	return &lineReader{in: in, r: bufio.NewReaderSize(r, 256<<10), raw: raw, warn: warn}
 }
 
-// next returns a line without its line end; a last line without one counts. The error at the end is io.EOF.
+// next returns the next line without its line ending. A last line that has no line ending is returned too. At the end
+// of the input, next returns io.EOF.
 func (l *lineReader) next() ([]byte, error) {
 	l.count++
 	line, err := l.withEnd()
@@ -116,7 +122,7 @@ func (l *lineReader) withEnd() ([]byte, error) {
 	}
 }
 
-// inputSize is how much r will give, if that can be known.
+// inputSize returns the size of r in bytes if r is a regular file, and otherwise 0.
 func inputSize(r io.Reader) int64 {
 	f, ok := r.(*os.File)
 	if !ok {

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// minLinesInFlight is the window with which `send --lines` begins.
+// minLinesInFlight is the initial and the smallest size of a sendWindow, in lines.
 const minLinesInFlight = 32
 
-// sendWindow limits the unanswered lines to what the fleet takes well within the timeout. A line's time runs from when
-// the line is read, so under a publish rate the last lines of a full buffer would run out before their turn.
+// sendWindow is the flow control of `tierq send --lines`. It limits the unconfirmed lines to as many as the fleet can
+// store well within the publish timeout. The limit is needed because a line's timeout starts when the line is read:
+// under a publish rate limit, the last lines of a full buffer would time out before they were sent.
 type sendWindow struct {
 	slow time.Duration
 
@@ -24,7 +25,7 @@ func newSendWindow(timeout time.Duration) *sendWindow {
 	return w
 }
 
-// enter waits for room for one line.
+// enter blocks until the window has room for another line, and then takes that place.
 func (w *sendWindow) enter() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -34,7 +35,8 @@ func (w *sendWindow) enter() {
 	w.out++
 }
 
-// leave takes the time that a line's answer took. The window doubles with each round of quick answers.
+// leave frees the place of a line whose publish took the given time. A fast publish grows the window by one line, so
+// the window doubles with each full round of fast publishes. A slow publish shrinks it by one line.
 func (w *sendWindow) leave(took time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

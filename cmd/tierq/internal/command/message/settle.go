@@ -20,14 +20,15 @@ func settleCommand(a *cli.App) *cobra.Command {
 		settleAck(a), settleNack(a), settleRelease(a), settleReject(a), settleExtend(a))
 }
 
-// maxReceipts bounds the receipts of one command.
+// maxReceipts is the maximum number of receipts that one command accepts.
 const maxReceipts = 1000
 
-// settleFunc is one of the five calls.
+// settleFunc makes the API call of one subcommand of `tierq settle`: ack, nack, release, reject or extend.
 type settleFunc func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled,
 	error)
 
-// settleOne makes a command that takes QUEUE RECEIPT...; check looks at the flags before a fleet is asked.
+// settleOne returns a subcommand of `tierq settle`, which takes the arguments QUEUE RECEIPT... and calls do. check
+// validates the subcommand's own flags before the fleet is contacted.
 func settleOne(a *cli.App, use, short string, check func() error, do settleFunc) *cobra.Command {
 	var group string
 	c := &cobra.Command{

@@ -67,7 +67,7 @@ func workCommand(a *cli.App) *cobra.Command {
 }
 
 func (f *workFlags) checkBounds() error {
-	const longest = 12 * time.Hour // of a lease and of a hold
+	const longest = 12 * time.Hour // Neither a lease nor a hold can last longer than this.
 	switch r := f.runner; {
 	case r.Concurrency < 1 || r.Concurrency > work.MaxConcurrency:
 		return cli.Usagef("--concurrency %d: must be 1 to %d", r.Concurrency, work.MaxConcurrency)
@@ -117,7 +117,9 @@ func runWorker(ctx context.Context, a *cli.App, f workFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	o.Slog, o.RefreshEvery = r.Log, 0 // Unlike a short command, a worker must learn of new hosts.
+	// Unlike a short command, a worker runs long enough that it must discover new hosts, so use the client's default
+	// refresh interval.
+	o.Slog, o.RefreshEvery = r.Log, 0
 	if a.OwnsProcess {
 		ctx, r.Abort = watchSignals(ctx)
 	}
@@ -148,25 +150,28 @@ func workLog(a *cli.App) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, nil))
 }
 
-// workerName names the consumer. Containers can share a host name and a pid, so the name ends in a random part.
+// workerName returns the worker's consumer name, made of the host name, the process id and a random suffix. The suffix
+// is needed because containers can share a host name and a process id.
 func workerName() string {
-	host, _ := os.Hostname() // The rest of the name is enough.
+	host, _ := os.Hostname() // The name is still unique enough without the host name.
 	return fmt.Sprintf("%.40s-%d-%.4s", host, os.Getpid(), rand.Text())
 }
 
-// watchSignals catches, for the rest of the process, the signals that would end it and leave its jobs running. SIGHUP
-// also ends the returned context, and a second signal closes the channel.
+// watchSignals catches SIGINT, SIGTERM and SIGHUP for the rest of the process, because they would otherwise kill the
+// worker and leave its jobs running. The first signal ends the returned context, which starts a graceful stop. A second
+// signal closes the returned channel, which aborts the jobs.
 func watchSignals(ctx context.Context) (context.Context, <-chan struct{}) {
 	signals, second := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // nohup
+	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, SIGHUP must stay ignored.
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	ctx, stop := context.WithCancel(ctx)
 	go func() {
 		<-signals
 		stop()
-		for first := time.Now(); time.Since(first) < time.Second; { // timeout(1) sends the first signal twice.
+		// Ignore repeats within one second, because timeout(1) sends its signal twice.
+		for first := time.Now(); time.Since(first) < time.Second; {
 			<-signals
 		}
 		close(second)

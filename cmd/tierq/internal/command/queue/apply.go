@@ -52,8 +52,9 @@ func applyCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// applyHeapBytes leaves room for the program's code within 256 MiB. The bounds of package yamlfile keep the live heap
-// near this size, but Go would let as much garbage pile up.
+// applyHeapBytes is the soft memory limit of `tierq apply`. It leaves room for the program's code within a total of 256
+// MiB. The input limits of package yamlfile keep the live heap near this size, but without a limit Go would let the
+// same amount of garbage accumulate on top.
 const applyHeapBytes = 180 << 20
 
 func limitHeap(a *cli.App) {
@@ -86,7 +87,8 @@ func readDefinitions(ctx context.Context, a *cli.App, path string) (*definitions
 	return file, err
 }
 
-// listProblems prints each problem of a file that err refuses, and returns the line to end with.
+// listProblems prints each problem on stderr if err is a list of problems in the definitions file. It then returns a
+// summary for the command's final error, and true. For any other error it returns false.
 func listProblems(a *cli.App, path string, err error) (summary string, refused bool) {
 	problems, refused := errors.AsType[definitions.Problems](err)
 	if !refused {
@@ -101,7 +103,8 @@ func listProblems(a *cli.App, path string, err error) (summary string, refused b
 	return fmt.Sprintf("%s is not applied because of %d problem(s)", path, len(problems)), true
 }
 
-// withDefinitions runs f with clients that give up as soon as no address answers. Only --timeout bounds the whole.
+// withDefinitions runs f with a definitions.Fleet, which can open a client for any tenant. The clients fail at once if
+// no address answers. f as a whole has no time limit unless --timeout is given.
 func withDefinitions(ctx context.Context, a *cli.App, f func(context.Context, definitions.Fleet) error) error {
 	o, err := a.ClientOptions()
 	if err != nil {
@@ -113,7 +116,7 @@ func withDefinitions(ctx context.Context, a *cli.App, f func(context.Context, de
 	defer func() {
 		cancel()
 		for _, c := range clients {
-			_ = c.Close(ctx) // Every call has been answered.
+			_ = c.Close(ctx) // Close need not wait, because every call has already returned.
 		}
 	}()
 	open := func(tenant string) (*client.Client, error) {
@@ -133,14 +136,16 @@ func withDefinitions(ctx context.Context, a *cli.App, f func(context.Context, de
 	return f(ctx, definitions.Fleet{Client: open, Tenant: a.Tenant, AwaitGrowth: await, Note: a.Note})
 }
 
-// applied is what `apply` prints. After a failure it has the changes that were made.
+// applied is the result that `tierq apply` prints. After a failure it lists the changes that were made before the
+// failure.
 type applied struct {
 	DryRun    bool
 	Changes   []definitions.Change
 	Unchanged int
 }
 
-// writeJSON encodes one change at a time, because the text of a large plan would not fit beside the plan.
+// writeJSON writes the result as one JSON object. It encodes one change at a time, because a large plan and its whole
+// JSON text would not fit into the memory limit together.
 func (r applied) writeJSON(to io.Writer) error {
 	w := bufio.NewWriter(to)
 	fmt.Fprintf(w, `{"dry_run":%t,"changes":[`, r.DryRun)
@@ -155,7 +160,7 @@ func (r applied) writeJSON(to io.Writer) error {
 		w.Write(escape.JSON(text))
 	}
 	fmt.Fprintf(w, `],"unchanged":%d}`+"\n", r.Unchanged)
-	return w.Flush() // reports the first error of any write
+	return w.Flush() // Flush also returns the first error of any earlier write.
 }
 
 func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
@@ -173,7 +178,9 @@ func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *defin
 		}
 	}
 	if dryRun {
-		result.Changes = plan.Changes[:0] // Each change lands on itself, so a large plan is not held twice.
+		// Reuse the plan's slice, so that a large plan is not in memory twice. Appending overwrites only changes that
+		// the loop has already read.
+		result.Changes = plan.Changes[:0]
 		for _, c := range plan.Changes {
 			if !c.Interim {
 				done(c)

@@ -27,16 +27,18 @@ const queueListHelp = "List the queues with their message counts.\n" +
 	"leader, if no queue has answered for 3s, or if --timeout ends."
 
 const (
-	// countsIdleTimeout is how long the counting goes on after the last answer, unless --timeout is given.
+	// countsIdleTimeout is how long countQueues waits for another response before it gives up on the remaining queues.
+	// --timeout replaces it.
 	countsIdleTimeout = 3 * time.Second
-	// countsAtOnce is high enough that a few queues that hang do not hold up the others.
+	// countsAtOnce is the number of queues that are counted concurrently. It is high enough that a few hanging queues
+	// do not delay the others.
 	countsAtOnce = 32
 )
 
-// queueCounts are the last columns of `queue list`.
+// queueCounts holds one queue's message counts, which are the last columns of `tierq queue list`.
 type queueCounts struct {
 	waiting, inFlight, dead, backlog uint64
-	// sum is nil if the host has told no account of a group.
+	// sum adds up the messages of all groups by state. It is nil if the host has not reported the states of some group.
 	sum *tierqv1.GroupAccount
 }
 
@@ -48,7 +50,8 @@ func countsOf(q *tierqv1.Queue) *queueCounts {
 		}
 	}
 	for _, g := range q.Groups {
-		// The two figures come from different hosts, a moment apart.
+		// Guard against underflow: the two counts come from different hosts at slightly different times, so InFlight
+		// can exceed Unfinished.
 		n.waiting += g.Unfinished - min(g.Unfinished, g.InFlight)
 		n.inFlight += g.InFlight
 		n.dead += g.Dead
@@ -65,7 +68,8 @@ func countsOf(q *tierqv1.Queue) *queueCounts {
 	return n
 }
 
-// addQueueCounts completes a table that has a row for each queue. A queue that was not counted gets empty cells.
+// addQueueCounts appends the count columns to a table with one row for each queue. A queue that was not counted gets
+// empty cells.
 func addQueueCounts(t *cli.Table, counts []*queueCounts) {
 	t.Terminal = &cli.TerminalView{
 		First:   slices.Concat(t.Columns, []string{"BACKLOG"}, view.StatesInOrder),
@@ -82,7 +86,8 @@ func addQueueCounts(t *cli.Table, counts []*queueCounts) {
 	}
 }
 
-// countQueues returns the counts of each queue, or nil for a queue that cannot tell now. It names those on stderr.
+// countQueues fetches the message counts of the queues concurrently. The result has nil for each queue that cannot be
+// counted now. A note on stderr says how many such queues there are, and names the first.
 func countQueues(ctx context.Context, a *cli.App, c *client.Client, qs []*tierqv1.Queue) []*queueCounts {
 	counting, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -105,7 +110,7 @@ func countQueues(ctx context.Context, a *cli.App, c *client.Client, qs []*tierqv
 			return nil
 		})
 	}
-	_ = calls.Wait() // No call returns an error.
+	_ = calls.Wait() // The goroutines always return nil.
 	if first := slices.Index(counts, nil); first >= 0 && !cli.IsCancelled(ctx) {
 		missing := len(slices.DeleteFunc(slices.Clone(counts), func(n *queueCounts) bool { return n != nil }))
 		a.Note(fmt.Sprintf("%d of %d queues were not counted: see %s, or raise --timeout",
@@ -114,7 +119,8 @@ func countQueues(ctx context.Context, a *cli.App, c *client.Client, qs []*tierqv
 	return counts
 }
 
-// isCountable reports whether every partition has a leader and a sound replica. Otherwise sums are stale or partial.
+// isCountable reports whether every partition of q has a confirmed leader and is not quarantined. Otherwise the queue's
+// totals would be out of date or incomplete.
 func isCountable(q *tierqv1.Queue) bool {
 	return !slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool {
 		return !cli.HasLeader(p) || p.Stale || doctor.QuorumName(p.QuorumState) == "quarantined"

@@ -32,7 +32,8 @@ func exportCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// printDefinitions prints YAML, or JSON with the same keys, which `apply` reads too.
+// printDefinitions prints the definitions as YAML, or with --json as JSON with the same keys. `tierq apply` reads both
+// forms.
 func printDefinitions(a *cli.App, file *yaml.Node) error {
 	encode := definitions.EncodeYAML
 	if a.JSON {

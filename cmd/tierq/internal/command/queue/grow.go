@@ -58,13 +58,15 @@ func queueGrow(a *cli.App) *cobra.Command {
 }
 
 const (
-	// growthPollInterval is how often a growth is looked at.
+	// growthPollInterval is how often awaitGrowth polls a queue that is getting more partitions.
 	growthPollInterval = 100 * time.Millisecond
-	// growthMissingTimeout is for how long no growth is seen before it is taken for cancelled: a host may not have heard of it yet.
+	// growthMissingTimeout is how long a queue may show no growth before awaitGrowth concludes that the growth was
+	// cancelled. The delay is needed because the polled host may not have heard of the growth yet.
 	growthMissingTimeout = 3 * time.Second
 )
 
-// awaitGrowth waits until a queue has its partitions, or the command's time is over: the growth goes on then.
+// awaitGrowth polls until the queue has the given number of partitions, and returns the grown queue. If ctx ends first,
+// it returns an error, and the fleet continues to add the partitions.
 func awaitGrowth(
 	ctx context.Context, a *cli.App, c *client.Client, q *tierqv1.Queue, partitions uint32,
 ) (*tierqv1.Queue, error) {

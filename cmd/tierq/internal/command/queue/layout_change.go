@@ -14,7 +14,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// layoutChange is a change of the layout of a queue, or with an empty name of all queues.
+// layoutChange requests and follows a change of the replica layout, which is the number of full replicas and witnesses.
+// The change applies to the named queue, or to all queues if the name is empty.
 type layoutChange struct {
 	app   *cli.App
 	queue string
@@ -28,7 +29,7 @@ func (r layoutChange) call(ctx context.Context, c *client.Client,
 	return c.ChangeLayout(ctx, r.queue, change)
 }
 
-// configureAllQueues is `queue configure --all`.
+// configureAllQueues implements `tierq queue configure --all`, which shows or changes the replica layout of all queues.
 func configureAllQueues(ctx context.Context, a *cli.App, flags *layoutFlags) error {
 	change, err := flags.change(catalog.Layout{})
 	if err != nil {
@@ -57,7 +58,8 @@ func configureAllQueues(ctx context.Context, a *cli.App, flags *layoutFlags) err
 	return a.PrintOne(t)
 }
 
-// printForecast writes a row for each host, and the sums beside them.
+// printForecast prints the result of a dry run: a row for each host with the replicas and bytes that it would gain or
+// lose, and the totals on stderr.
 func (r layoutChange) printForecast(res *tierqv1.ChangeLayoutResponse) error {
 	t := cli.NewTable("HOST", "ROLE", "REPLICAS_ADDED", "REPLICAS_REMOVED", "BYTES_ADDED", "BYTES_REMOVED",
 		"ROOM_BYTES_NEEDED", "FITS")
@@ -74,7 +76,8 @@ func (r layoutChange) printForecast(res *tierqv1.ChangeLayoutResponse) error {
 	return r.app.Print(t)
 }
 
-// await says what is left whenever that changes, until nothing is. It outlasts the loss of a host.
+// await polls until every partition has the new layout, and prints the progress on stderr whenever it changes. It keeps
+// polling after temporary errors, so it survives the loss of a host.
 func (r layoutChange) await(ctx context.Context,
 	first *tierqv1.ChangeLayoutResponse) (res *tierqv1.ChangeLayoutResponse, _ error) {
 	res = first

@@ -12,8 +12,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// layoutFlags are the flags of `queue configure` that are no options. Partitions and order cannot change there, and are
-// taken when they repeat what the queue has, so one list of flags serves `queue create` too.
+// layoutFlags holds the flags of `tierq queue configure` that are not queue options. Most of them control a change of
+// the replica layout. --partitions and --ordering cannot change anything here, but are accepted if they equal the
+// queue's current values. A script can therefore pass the same flags to `queue create` and to `queue configure`.
 type layoutFlags struct {
 	cmd                             *cobra.Command
 	partitions, replicas, witnesses uint32
@@ -39,12 +40,13 @@ func (l *layoutFlags) add(c *cobra.Command) {
 
 func (l *layoutFlags) given(name string) bool { return l.cmd.Flags().Changed(name) }
 
-// concernLayout says whether the command is to change the layout, or to show or await a change.
+// concernLayout reports whether the flags ask to change the replica layout, or to preview or wait for such a change.
 func (l *layoutFlags) concernLayout() bool {
 	return l.all || l.dryRun || l.cancel || l.given("replicas") || l.given("witnesses")
 }
 
-// checkArgs takes a queue, or --all.
+// checkArgs is the cobra Args function of `tierq queue configure`. It requires either a queue or --all, and refuses
+// flags that cannot be combined.
 func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	switch {
 	case l.cancel && (l.given("replicas") || l.given("witnesses")):
@@ -73,7 +75,8 @@ func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	return cli.QueueArgs(c, args)
 }
 
-// change returns what the flags ask for. has is the queue's layout; zero with --all. One of the two numbers is enough.
+// change returns the layout change that the flags ask for. has is the queue's current layout, or zero with --all. If
+// only one of --replicas and --witnesses is given, change derives the other.
 func (l *layoutFlags) change(has catalog.Layout) (*tierqv1.LayoutChange, error) {
 	c := &tierqv1.LayoutChange{Cancel: l.cancel, DryRun: l.dryRun}
 	want := catalog.Layout{Replicas: l.replicas, Witnesses: l.witnesses}
@@ -99,7 +102,8 @@ func (l *layoutFlags) change(has catalog.Layout) (*tierqv1.LayoutChange, error) 
 	return c, nil
 }
 
-// check refuses a given flag that differs from the queue and cannot change, and says what to do instead.
+// check returns an error if --partitions or --ordering differs from the queue, because this command cannot change them.
+// The error tells the user what to do instead.
 func (l *layoutFlags) check(q *tierqv1.Queue) error {
 	switch {
 	case l.given("partitions") && int(l.partitions) > len(q.Partitions) && orderingName(q.Options) != "key":
@@ -116,7 +120,8 @@ func (l *layoutFlags) check(q *tierqv1.Queue) error {
 	return nil
 }
 
-// layoutOf counts the replicas of the first partition if the host is too old to tell what the queue should have.
+// layoutOf returns the queue's configured replica layout. An older host does not report the layout, and in that case
+// layoutOf counts the replicas of the first partition.
 func layoutOf(q *tierqv1.Queue) (l catalog.Layout) {
 	if q.Replicas != 0 {
 		return catalog.Layout{Replicas: q.Replicas, Witnesses: q.Witnesses}

@@ -115,12 +115,14 @@ func configureQueue(ctx context.Context, a *cli.App, name string, options *optio
 		if err = cmp.Or(layout.check(q), err); err != nil {
 			return err
 		}
-		// An older host knows no change of layout, and takes flags that repeat what the queue has.
+		// Call ChangeLayout only if there is something to change or wait for. An older host lacks that call, and flags
+		// that merely repeat the current layout must still work with such a host.
 		changes := change.Replicas != 0 || change.Cancel || change.DryRun ||
 			layout.concernLayout() && q.PartitionsChanging > 0
 		want := proto.CloneOf(q.Options)
 		options.Apply(want)
-		if changes && !proto.Equal(want, q.Options) { // A refused layout must leave the options too.
+		if changes && !proto.Equal(want, q.Options) {
+			// Try the layout change as a dry run first, so that the options stay unchanged if it is refused.
 			trial := proto.CloneOf(change)
 			trial.DryRun = true
 			_, err = c.ChangeLayout(ctx, name, trial)

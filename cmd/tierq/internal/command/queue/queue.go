@@ -122,7 +122,8 @@ func queueList(a *cli.App) *cobra.Command {
 	return c
 }
 
-// listQueues returns the first queues that r selects, and says on stderr if more follow. A limit of 0 is none.
+// listQueues returns up to limit of the queues that r selects, or all of them if limit is 0. If more queues follow, a
+// note on stderr says how to continue.
 func listQueues(
 	ctx context.Context, a *cli.App, c *client.Client, r *tierqv1.ListQueuesRequest, limit uint32,
 ) (qs []*tierqv1.Queue, _ error) {
@@ -159,7 +160,9 @@ func queueDescribe(a *cli.App) *cobra.Command {
 	}
 }
 
-// printQueue writes three tables, and one of the queue's growth if it grows; as JSON one object whose partitions and groups are arrays.
+// printQueue prints the output of `tierq queue describe`. As text, that is a table each for the queue, its replicas and
+// its groups, plus tables for a running growth g and for labels if there are any. With --json it is one object, in
+// which the replicas and the groups are arrays.
 func printQueue(a *cli.App, q *tierqv1.Queue, g *tierqv1.Growth) error {
 	head := cli.NewTable("QUEUE", "ID", "MESSAGES", "BYTES", "DELAYED", "LAST_ADDRESS", "ORDERING", "DURABILITY")
 	row := []any{q.Name, q.Id, q.Messages, q.Bytes, q.Delayed, q.LastAddress, orderingName(q.Options), durabilityName(q.Options)}
@@ -263,7 +266,8 @@ func queueDelete(a *cli.App) *cobra.Command {
 	return c
 }
 
-// labelTable lists labels by key. Both columns are quoted, because a label may hold blanks and line ends.
+// labelTable returns a table of the labels, sorted by key. Keys and values are quoted, because they may contain spaces
+// and line breaks.
 func labelTable(labels map[string]string) *cli.Table {
 	t := cli.NewTable("LABEL", "VALUE")
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
@@ -272,7 +276,8 @@ func labelTable(labels map[string]string) *cli.Table {
 	return t
 }
 
-// noteStaleCounts says on stderr which figures of a described queue are not those of now.
+// noteStaleCounts prints a note on stderr for each partition or group of q whose counts may be out of date or
+// incomplete.
 func noteStaleCounts(a *cli.App, q *tierqv1.Queue) {
 	for _, p := range q.Partitions {
 		switch {

@@ -23,7 +23,7 @@ WAITING and DELAYED.
 The numbers are a few seconds old, and are available even without a leader. A queue shows "-" if no
 replica of one of its partitions reports.`
 
-// usagePage is the greatest page of ListQueueStats.
+// usagePage is the largest page size that ListQueueStats accepts.
 const usagePage = 200
 
 func queueUsage(a *cli.App) *cobra.Command {
@@ -46,7 +46,9 @@ func queueUsage(a *cli.App) *cobra.Command {
 	}
 }
 
-// usageTable takes queues in order of name. A queue that was created between two pages makes another one come twice.
+// usageTable returns the table of `tierq queue usage`, with the largest queue first. queues must be sorted by name, so
+// that duplicates are adjacent and can be dropped. A duplicate occurs if a queue is created between the reads of two
+// pages.
 func usageTable(queues []*tierqv1.QueueStats) *cli.Table {
 	queues = slices.CompactFunc(queues, func(a, b *tierqv1.QueueStats) bool {
 		return a.Tenant == b.Tenant && a.Name == b.Name

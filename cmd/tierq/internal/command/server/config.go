@@ -43,7 +43,8 @@ func configCheck(a *cli.App) *cobra.Command {
 	}
 }
 
-// settingsOf lists what a host would use; nothing for a file that is not valid.
+// settingsOf returns a table of the main settings that a host would use. The table is empty if c is nil, which means
+// that the file is invalid.
 func settingsOf(c *node.Config) *cli.Table {
 	t := cli.NewTable("KEY", "VALUE")
 	if c == nil {

@@ -45,12 +45,14 @@ func devCommand(a *cli.App) *cobra.Command {
 }
 
 var (
-	// builtByGoRun matches a program in go's temporary directory, or in its build cache.
+	// builtByGoRun matches the path of a program that `go run` has built, in Go's temporary directory or in its build
+	// cache.
 	builtByGoRun = regexp.MustCompile(`/go-build[0-9]+/b[0-9]+/exe/[^/]+$|/[0-9a-f]{2}/[0-9a-f]{64}-d/[^/]+$`)
 	plainWord    = regexp.MustCompile(`^[A-Za-z0-9_./@+-]+$`)
 )
 
-// programName returns what starts this program from a shell in the working directory. started is os.Args[0].
+// programName returns the shell command that starts this program from the working directory, for the examples that
+// `tierq dev` prints. started is os.Args[0].
 func programName(started string) string {
 	if builtByGoRun.MatchString(filepath.ToSlash(started)) {
 		if _, err := os.Stat("cmd/tierq/main.go"); err == nil {

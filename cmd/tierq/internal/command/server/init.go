@@ -139,7 +139,7 @@ func initError(err error) error {
 	return err
 }
 
-// printInit prints the hosts, and the next steps unless a script reads the output.
+// printInit prints a table of the hosts. Without --json it also prints the commands to run next.
 func printInit(a *cli.App, dir fleetdir.Dir, hosts []fleetdir.Host, steps []string) error {
 	t := cli.NewTable("HOST", "ROLE", "API", "FOLDER", "CERTIFICATE_EXPIRES")
 	for _, h := range hosts {
@@ -162,7 +162,7 @@ func startOf(dir fleetdir.Dir, h fleetdir.Host) string {
 	return shellLine("tierq", commandOf(h.Role), "--config", configOf(dir, h)) + "   # in its own terminal"
 }
 
-// runnable keeps a shell from searching PATH for a file.
+// runnable puts "./" before a bare file name, so that a shell uses that file instead of searching PATH.
 func runnable(path string) string {
 	if filepath.Dir(path) == "." {
 		return "./" + path

@@ -10,6 +10,8 @@ import (
 	"github.com/tierq/tierq/node"
 )
 
+// JoinCommand returns `tierq host join`, which adds the host of a local configuration file to a running fleet. Package
+// fleet has the other subcommands of `tierq host`.
 func JoinCommand(a *cli.App) *cobra.Command {
 	var path, token, tokenFile string
 	c := &cobra.Command{

@@ -23,8 +23,8 @@ func witnessCommand(a *cli.App) *cobra.Command {
 	return hostCommand(a, "witness", "run a witness host, which votes but stores no messages", node.RoleWitness)
 }
 
-// hostCommand runs the host that a file describes. The command names the role so that nobody starts a host as what it is
-// not by taking the wrong file.
+// hostCommand returns `tierq serve` or `tierq witness`, which run the host that a configuration file describes. The
+// command refuses a file for the other role, so that a mix-up of files cannot start the wrong kind of host.
 func hostCommand(a *cli.App, use, short string, role node.Role) *cobra.Command {
 	var path string
 	c := &cobra.Command{
@@ -69,7 +69,8 @@ func commandOf(r node.Role) string {
 	return "serve"
 }
 
-// configError tells a file that cannot be read from one that is wrong: both are for the user to fix.
+// configError turns an error from loading a host's configuration file into a usage error. If the file could not be read
+// at all, the message also reminds the user of --config.
 func configError(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
@@ -78,7 +79,9 @@ func configError(err error) error {
 	return cli.Usagef("%v", err)
 }
 
-// hostError keeps a host's own refusals (a directory in use, another host's data) one line with the code's remedy.
+// hostError prefixes an error of a host with "the host cannot run". Errors that have a TierQ code, such as for a data
+// directory that is in use or belongs to another host, stay unchanged, because they are printed with their own remedy.
+// A cancellation also stays unchanged.
 func hostError(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) || code.Of(err) != nil {
 		return err

@@ -9,9 +9,9 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// UntilHangup returns a context that also ends with SIGHUP, so that a host whose terminal closes still hands over. The
-// signal stays caught for the rest of the process, because the kernel and the shell may each send it. Under nohup it
-// stays ignored.
+// UntilHangup returns a context that also ends on SIGHUP, so that a host whose terminal is closed still shuts down
+// gracefully and hands over its work. The signal stays caught for the rest of the process, because both the kernel and
+// the shell may send it. Under nohup, the signal stays ignored.
 func UntilHangup(ctx context.Context, a *cli.App) context.Context {
 	if !a.OwnsProcess || signal.Ignored(syscall.SIGHUP) {
 		return ctx
@@ -23,8 +23,8 @@ func UntilHangup(ctx context.Context, a *cli.App) context.Context {
 	return ctx
 }
 
-// untilSecondSignal returns a context that ends with a SIGINT or SIGTERM after the first signal. A SIGHUP counts only
-// as the first one.
+// untilSecondSignal returns a context that ends on the second stop signal, with which the user cuts a graceful shutdown
+// short. SIGINT and SIGTERM count as either signal, but SIGHUP can only be the first.
 func untilSecondSignal() (ctx context.Context, release func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 4)

@@ -7,7 +7,8 @@ import (
 	"github.com/tierq/tierq/node"
 )
 
-// withSingle lets `serve` run a single server that has no file.
+// withSingle adds --single and its related flags to `tierq serve`, so that the command can run a single server without
+// a configuration file.
 func withSingle(a *cli.App, c *cobra.Command) *cobra.Command {
 	var single bool
 	var o node.SingleOptions
@@ -44,7 +45,8 @@ func withSingle(a *cli.App, c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// checkFileOnly refuses the flags of a single server for a host that takes everything from its file.
+// checkFileOnly validates the flags of `tierq serve` without --single. It requires --config, and refuses flags such as
+// --data, because such a host takes all settings from its file.
 func checkFileOnly(cmd *cobra.Command) error {
 	for _, name := range []string{"data", "api", "admin", "insecure"} {
 		if cmd.Flags().Changed(name) {

@@ -38,14 +38,15 @@ func shardCheck(a *cli.App) *cobra.Command {
 	return c
 }
 
-// checkAll prints the rounds that have ended, even if a later round fails.
+// checkAll runs an anti-entropy check on each partition in turn. It prints the results of the completed checks even if
+// a later check fails.
 func checkAll(ctx context.Context, a *cli.App, c *client.Client, targets []target) (failed error) {
 	rows := cli.NewTable("PARTITION", "SHARD", "INDEX", "VERDICT", "REPLICA", "HOST", "OUTCOME", "KEYS", "ROOT",
 		"REASON")
 	var findings []string
 	for _, t := range targets {
 		round, err := c.CheckShard(ctx, t.queue, t.partition, checkProgress(a, t))
-		if code.Is(err, code.NoLeader) { // The other partitions may have leaders.
+		if code.Is(err, code.NoLeader) { // Continue with the other partitions, which may have leaders.
 			findings = append(findings, fmt.Sprintf("%s: not compared, because the partition has no leader: "+
 				"run `tierq doctor`", t))
 			continue
@@ -80,7 +81,8 @@ func checkAll(ctx context.Context, a *cli.App, c *client.Client, targets []targe
 	return failed
 }
 
-// shortRoot keeps a table narrow. JSON has the whole root.
+// shortRoot shortens a Merkle root hash to 16 characters, to keep the text table narrow. With --json it returns the
+// whole hash.
 func shortRoot(a *cli.App, root string) string {
 	if a.JSON {
 		return root
@@ -88,10 +90,10 @@ func shortRoot(a *cli.App, root string) string {
 	return root[:min(len(root), 16)]
 }
 
-// checkProgressEvery is the least time between two lines about one phase.
+// checkProgressEvery is the minimum time between two progress lines for the same phase of a check.
 const checkProgressEvery = 2 * time.Second
 
-// checkProgress returns a function that prints how far a partition's round is.
+// checkProgress returns a callback that prints the progress of a partition's anti-entropy check on stderr.
 func checkProgress(a *cli.App, t target) func(*tierqv1.CheckRound) {
 	var last *tierqv1.CheckRound
 	var printed time.Time

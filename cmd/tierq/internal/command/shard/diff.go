@@ -46,14 +46,16 @@ func shardDiff(a *cli.App) *cobra.Command {
 	return c
 }
 
-// partitionDiff is the evidence of one partition.
+// partitionDiff holds the recorded differences between the replicas of one partition, and the verdict of its latest
+// check.
 type partitionDiff struct {
 	*tierqv1.ShardDiffResponse
 	of          target
 	lastVerdict string
 }
 
-// readDiffs leaves out the partitions without evidence, and says so.
+// readDiffs fetches the recorded differences of each partition. A partition without such a record is left out, with a
+// note on stderr.
 func readDiffs(ctx context.Context, a *cli.App, c *client.Client, targets []target,
 	limit uint32) ([]partitionDiff, error) {
 	var diffs []partitionDiff
@@ -83,7 +85,8 @@ func readDiffs(ctx context.Context, a *cli.App, c *client.Client, targets []targ
 	return diffs, nil
 }
 
-// printDiffs prints a table of the rounds and a table of the keys. In JSON each round holds its keys.
+// printDiffs prints one table of the checks that found differences, and one table of the differing keys. With --json,
+// the keys are nested in the object of their check.
 func printDiffs(a *cli.App, diffs []partitionDiff) error {
 	rounds := cli.NewTable("PARTITION", "SHARD", "INDEX", "CHECKED", "VERDICT", "LAST_VERDICT", "KEYS", "OMITTED",
 		"INCOMPLETE", "DIFFERENCES")
@@ -111,7 +114,8 @@ func printDiffs(a *cli.App, diffs []partitionDiff) error {
 	return keys.WriteText(a.Out)
 }
 
-// sides has a row for each side of each key. Only JSON shows the columns behind VALUE.
+// sides returns a table with one row for each replica's value of each differing key. The columns after VALUE appear
+// only in JSON.
 func (d partitionDiff) sides() *cli.Table {
 	t := cli.NewTable("KEY", "HOST", "OUTCOME", "BYTES", "HASH", "VALUE", "MISSING", "REPLICA", "KEY_HEX")
 	for _, k := range d.Differences {

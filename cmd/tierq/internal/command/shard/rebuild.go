@@ -16,7 +16,8 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// catalogShard is what the catalog's shard is called where a queue is named.
+// catalogShard is the shard id of the catalog, which holds the fleet's metadata. --catalog selects this shard instead
+// of a queue's.
 const catalogShard = 1
 
 func shardRebuild(a *cli.App) *cobra.Command {
@@ -61,7 +62,8 @@ func shardRebuild(a *cli.App) *cobra.Command {
 	return c
 }
 
-// findShard returns the shard that QUEUE or QUEUE/PARTITION names; of a queue with several partitions one must be named.
+// findShard returns the shard id of the partition that text names, as QUEUE or QUEUE/PARTITION. The partition may be
+// left out only if the queue has just one.
 func findShard(ctx context.Context, c *client.Client, text string) (uint64, error) {
 	name, number, named := strings.Cut(text, "/")
 	if err := cli.CheckName("queue", name); err != nil {
@@ -88,7 +90,8 @@ func findShard(ctx context.Context, c *client.Client, text string) (uint64, erro
 	return 0, cli.Usagef("queue %s has no partition %d", name, partition)
 }
 
-// awaitRebuild says what a rebuild waits for whenever that changes, until it has ended.
+// awaitRebuild polls until the rebuild has ended, and prints its current step on stderr whenever that changes. With
+// noWait it prints the current step once, and returns.
 func awaitRebuild(ctx context.Context, a *cli.App, c *client.Client, shard, host uint64, noWait bool) error {
 	said := "the rebuild has begun"
 	for {
@@ -121,7 +124,7 @@ func awaitRebuild(ctx context.Context, a *cli.App, c *client.Client, shard, host
 	}
 }
 
-// rebuildProgress says what a rebuild waits for, "" when it has ended.
+// rebuildProgress returns a description of the rebuild's current step, or "" if the rebuild has ended.
 func rebuildProgress(moves []*tierqv1.ReplicaMove, shard, host uint64) string {
 	for _, m := range moves {
 		if m.Shard == shard && m.FromHost == host {

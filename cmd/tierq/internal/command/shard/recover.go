@@ -85,7 +85,8 @@ func printPlan(a *cli.App, p *backup.Plan) error {
 	return a.Print(t)
 }
 
-// confirm takes the number that the plan names: by the flag, or from the terminal.
+// confirm explains what the recovery may lose, and requires the user to accept the loss with the plan's confirmation
+// number. The number comes from --accept, or from a prompt if stdout is a terminal.
 func confirm(ctx context.Context, a *cli.App, p *backup.Plan, accept uint64, given bool) error {
 	n := p.Number()
 	fmt.Fprintf(a.Err, "Everything up to LAST_INDEX is kept. Up to MAY_BE_LOST later log entries are lost, with "+

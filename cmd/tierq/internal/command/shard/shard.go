@@ -58,7 +58,7 @@ const digestPause = 200 * time.Millisecond
 
 func compareDigests(ctx context.Context, a *cli.App, c *client.Client, t target, wait bool) error {
 	st, err := c.CheckStatus(ctx, t.queue, t.partition)
-	if err != nil && !code.Is(err, code.Malformed) { // Hosts of an older version have only digests.
+	if err != nil && !code.Is(err, code.Malformed) { // Older hosts lack CheckStatus, but can still report digests.
 		return err
 	}
 	alarms := t.forDoctor().Alarms(st)
@@ -70,7 +70,8 @@ func compareDigests(ctx context.Context, a *cli.App, c *client.Client, t target,
 			res = now
 		case res == nil || ctx.Err() == nil:
 			return err
-		} // else the time has run out: what was seen last is told
+		}
+		// Any other error means that the time has run out. The last response is then printed.
 		equal, comparable, detail := doctor.CompareDigests(res.Replicas)
 		if !comparable && wait && len(alarms) == 0 {
 			select {
@@ -98,7 +99,8 @@ func compareDigests(ctx context.Context, a *cli.App, c *client.Client, t target,
 	}
 }
 
-// digestTable has the columns of the last checkpoint only if st is not nil.
+// digestTable returns a table with one row for each replica's digest. If st is not nil, the table also shows each
+// replica's standing, and its result in the last anti-entropy check.
 func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusResponse) *cli.Table {
 	t := cli.NewTable("SHARD", "REPLICA", "HOST", "APPLIED_INDEX", "DIGEST", "ERROR")
 	if st != nil {
@@ -107,7 +109,7 @@ func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusRespon
 	for _, r := range res.Replicas {
 		last := st.GetLast()
 		checked := ofReplica(last.GetReplicas(), r.ReplicaId)
-		if checked == nil { // The replica is newer than the round.
+		if checked == nil { // The replica was created after the last check, so that check says nothing about it.
 			last = nil
 		}
 		t.AddRow(res.Shard, r.ReplicaId, r.Host, r.AppliedIndex, r.Digest, r.Error,

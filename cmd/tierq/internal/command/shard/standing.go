@@ -6,7 +6,7 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// The words of check.proto.
+// These are values of the string fields verdict and standing, as check.proto defines them.
 const (
 	verdictEqual = "equal"
 
@@ -14,7 +14,7 @@ const (
 	standingUnproven    = "unproven"
 )
 
-// ofReplica returns a replica's element of a list, or nil.
+// ofReplica returns the element of list that belongs to the replica with the given id, or nil if there is none.
 func ofReplica[R interface{ GetReplicaId() uint64 }](list []R, id uint64) (none R) {
 	for _, r := range list {
 		if r.GetReplicaId() == id {
@@ -24,7 +24,7 @@ func ofReplica[R interface{ GetReplicaId() uint64 }](list []R, id uint64) (none 
 	return none
 }
 
-// timeCell is a time for a table; 0 gives an empty cell.
+// timeCell formats Unix milliseconds for a table. The value 0 gives an empty cell.
 func timeCell(unixMs uint64) string {
 	if unixMs == 0 {
 		return ""

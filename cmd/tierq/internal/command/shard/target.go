@@ -10,7 +10,8 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// target is one partition of a queue. The tenant is empty if the token decides.
+// target identifies one partition of a queue. tenant is empty if --tenant was not given, so that the token's tenant
+// applies.
 type target struct {
 	tenant, queue string
 	partition     uint32
@@ -26,8 +27,9 @@ func (t target) command(verb string, flags ...any) string {
 	return t.forDoctor().Command(verb, flags...)
 }
 
-// targets returns the partitions that QUEUE, QUEUE/PARTITION, or QUEUE with --partition names. The host that gets a
-// call for a named partition checks that the partition exists.
+// targets returns the partitions that a command should work on. QUEUE alone selects all partitions, and QUEUE/PARTITION
+// or --partition selects one. The function does not check that a named partition exists, because the host does so in
+// the later call.
 func targets(ctx context.Context, a *cli.App, text string, in cli.PartitionFlag) ([]target, error) {
 	name, number, named := strings.Cut(text, "/")
 	if err := cli.CheckName("queue", name); err != nil {

@@ -35,7 +35,8 @@ func shardVerify(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if cli.IsCancelled(ctx) { // A read that was cut off says nothing about its replica.
+				if cli.IsCancelled(ctx) {
+					// Print no results, because an interrupted read would make a healthy replica look damaged.
 					return cli.Cancelled("not every replica was read, so there is no verdict")
 				}
 				return printExamined(a, q, found)
@@ -63,7 +64,8 @@ func printExamined(a *cli.App, q *tierqv1.Queue, found []backup.Examined) error 
 			result, text = doctor.Fail, e.Err.Error()
 			bad++
 		}
-		// A host without an address is read at ADDRESS/hosts/ID.
+		// e.API is normally the host's address. A host without an API address is read through another host, at
+		// ADDRESS/hosts/ID. path.Base gives the key of hosts in both cases.
 		t.AddRow(e.Partition, hosts[path.Base(e.API)], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
 	}
 	for _, p := range q.Partitions {

@@ -72,7 +72,8 @@ func printLog(a *cli.App, r wal.Report) error {
 	return r.Print(cli.PlainWriter(a.Out))
 }
 
-// walError tells a wrong path, which the user can mend, from a damaged log.
+// walError classifies an error from reading a Raft log. A damaged log becomes a cli.CheckError, and a missing path
+// becomes a cli.UsageError, because the user can correct the path.
 func walError(err error) error {
 	var path *fs.PathError
 	switch {

@@ -17,11 +17,12 @@ import (
 
 const (
 	watchEvery = time.Second
-	// maxEmptyPolls is how many empty answers in a row end a watch. A host that has just started needs a moment to begin.
+	// maxEmptyPolls is the number of consecutive empty responses after which a watch ends. One would not be enough,
+	// because a host that has just started needs a moment to begin its catch-up.
 	maxEmptyPolls = 4
 )
 
-// catchUpWatch is one run of `tierq shard watch`.
+// catchUpWatch holds the flags and the request of one run of `tierq shard watch`.
 type catchUpWatch struct {
 	app          *cli.App
 	request      tierqv1.ListCatchUpsRequest
@@ -57,7 +58,7 @@ func shardWatch(a *cli.App) *cobra.Command {
 	return c
 }
 
-// narrow limits the watch to QUEUE or QUEUE/PARTITION.
+// narrow restricts the watch to the queue or partition that name gives, as QUEUE or QUEUE/PARTITION.
 func (w *catchUpWatch) narrow(ctx context.Context, name string) error {
 	targets, err := targets(ctx, w.app, name, cli.PartitionFlag{})
 	var named bool
@@ -66,7 +67,8 @@ func (w *catchUpWatch) narrow(ctx context.Context, name string) error {
 	}
 	w.only = &targets[0]
 	return w.app.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
-		_, err := c.CheckStatus(ctx, w.only.queue, w.only.partition) // refuses a partition that does not exist
+		// This call only serves to fail if the partition does not exist.
+		_, err := c.CheckStatus(ctx, w.only.queue, w.only.partition)
 		return err
 	})
 }
@@ -121,7 +123,7 @@ func (w *catchUpWatch) show(res *tierqv1.ListCatchUpsResponse) error {
 	return w.app.Print(t)
 }
 
-// size is a number of bytes in JSON, and MiB in a table.
+// size returns the cell for a size: a number of bytes with --json, and otherwise a text in MiB.
 func (w *catchUpWatch) size(bytes uint64) any {
 	switch {
 	case w.app.JSON:
