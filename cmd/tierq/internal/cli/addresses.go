@@ -32,13 +32,13 @@ const (
 // bestFirst probes the addresses with ask, and rotates the list so that it begins with the first healthy host. If no
 // host is healthy, the list begins with a host that is cut off but answers. The probe is needed because a hanging host
 // still accepts connections, and would use up half of the timeout of each client that the command creates.
-func bestFirst(addrs []string, patience time.Duration, ask func(context.Context, string) hostRank) []string {
+func bestFirst(addrs []string, timeout time.Duration, ask func(context.Context, string) hostRank) []string {
 	if len(addrs) < 2 {
 		return addrs
 	}
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	type result struct {
 		index int
@@ -69,8 +69,8 @@ func bestFirst(addrs []string, patience time.Duration, ask func(context.Context,
 // calls reuse the result.
 func (a *App) orderAddresses(o client.Options) []string {
 	if a.ordered == nil {
-		patience := min(HostTimeout, a.TimeoutOr(time.Hour)/2)
-		a.ordered = bestFirst(o.Addrs, patience, func(ctx context.Context, addr string) hostRank {
+		timeout := min(HostTimeout, a.TimeoutOr(time.Hour)/2)
+		a.ordered = bestFirst(o.Addrs, timeout, func(ctx context.Context, addr string) hostRank {
 			st, err := statusAt(ctx, o, addr)
 			switch e := code.Of(err); {
 			case err == nil && (isCutOff(st) || isStalled(st)):

@@ -17,7 +17,17 @@ import (
 // command line has been parsed, so a command must read them in its Args or RunE function.
 type App struct {
 	// Args is the command line as typed, without the program's name.
-	Args     []string
+	Args []string
+	// Version is the program's version, which a host reports to its fleet.
+	Version string
+	// OwnsProcess is true if the command may change process-wide state, such as signal handlers or the memory limit. It
+	// is false in tests, which run commands and hosts in one process.
+	OwnsProcess bool
+	// Started becomes true once the command line has been parsed and its arguments are valid. Any error before that
+	// point is reported as a usage error.
+	Started bool
+
+	// In, Out and Err are stdin, stdout and stderr. Err replaces control characters, so any text is safe there.
 	In       io.Reader
 	Out, Err io.Writer
 	// Screen is the raw stderr, without the filter that removes control characters from Err. The progress line needs
@@ -28,22 +38,20 @@ type App struct {
 	OutIsTerminal bool
 	// hostOutput holds the buffers that BufferOutput has installed. It is nil unless the command runs hosts.
 	hostOutput *hostOutput
-	// OwnsProcess is true if the command may change process-wide state, such as signal handlers or the memory limit. It
-	// is false in tests, which run commands and hosts in one process.
-	OwnsProcess bool
-	Version     string
+
+	// JSON is the value of --json.
+	JSON bool
+	// Timeout is the value of --timeout, or 0 if the flag was not given. TimeoutOr applies a default.
+	Timeout time.Duration
+	// Tenant is the tenant from --tenant, from TIERQ_TENANT or from an argument TENANT/QUEUE. If it is empty, the
+	// token's own tenant applies.
+	Tenant string
 
 	addr string
 	// ordered caches the addresses of --addr, with the best host first.
 	ordered []string
-	JSON    bool
-	Timeout time.Duration
-	Tenant  string
 	tls     tlsFlags
 	auth    authFlags
-	// Started becomes true once the command line has been parsed and its arguments are valid. Any error before that
-	// point is reported as a usage error.
-	Started bool
 }
 
 // DefaultAddr is the API address that clients and local hosts use if no other is given.

@@ -37,8 +37,8 @@ func ErrorContext(err error) (suffix string) {
 	if in, ok := errors.AsType[*tenantError](err); ok {
 		suffix += " (in tenant " + in.tenant + ")"
 	}
-	if troubled, ok := errors.AsType[*unhealthyHostsError](err); ok {
-		suffix += " (" + troubled.hosts + ")"
+	if unhealthy, ok := errors.AsType[*unhealthyHostsError](err); ok {
+		suffix += " (" + unhealthy.hosts + ")"
 	}
 	return suffix
 }

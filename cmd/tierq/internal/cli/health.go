@@ -88,12 +88,12 @@ func HasLeader(p *tierqv1.Partition) bool {
 }
 
 // FillDataCopies fills in DataCopies, the number of in-sync full replicas, which only a partition's leader knows. It
-// asks the leaders of q's partitions concurrently, and skips the API addresses in mute. DataCopies stays 0 if a leader
+// asks the leaders of q's partitions concurrently, and skips the API addresses in skip. DataCopies stays 0 if a leader
 // does not answer.
-func (a *App) FillDataCopies(ctx context.Context, q *tierqv1.Queue, mute map[string]bool) {
+func (a *App) FillDataCopies(ctx context.Context, q *tierqv1.Queue, skip map[string]bool) {
 	led := map[string][]int{}
 	for i, p := range q.Partitions {
-		if p.DataCopies == 0 && p.LeaderApi != "" && HasLeader(p) && !mute[p.LeaderApi] {
+		if p.DataCopies == 0 && p.LeaderApi != "" && HasLeader(p) && !skip[p.LeaderApi] {
 			led[p.LeaderApi] = append(led[p.LeaderApi], i)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// QueueFlags lists the flags whose value is a queue's name or a prefix of a name, and so may begin with TENANT/.
-var QueueFlags = []string{"queue", "as", "dead-letter-queue", "prefix"}
+// queueFlags lists the flags whose value is a queue's name or a prefix of a name, and so may begin with TENANT/.
+var queueFlags = []string{"queue", "as", "dead-letter-queue", "prefix"}
 
 // moveTenants lets c accept a queue as TENANT/QUEUE, the form that the doctor, the console and the metrics print. It
 // strips the tenant from the arguments, which it changes in place, and from the flags. It then sets --tenant to that
@@ -25,7 +25,7 @@ func moveTenants(c *cobra.Command, args []string) error {
 			args[i] = own.take(word)
 		}
 	}
-	for _, name := range QueueFlags {
+	for _, name := range queueFlags {
 		f, names := c.Flags().Lookup(name), &own
 		if f == nil || !f.Changed {
 			continue

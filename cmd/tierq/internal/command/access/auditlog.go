@@ -81,7 +81,7 @@ func checkAuditFlags(c *cobra.Command, q auditread.Query, limit int) error {
 
 // findAuditLog asks a host which tenant and queue hold the audit log. The call is made without --tenant, because for
 // this command that flag only filters the records.
-func findAuditLog(ctx context.Context, a *cli.App) (trail *tierqv1.Trail, err error) {
+func findAuditLog(ctx context.Context, a *cli.App) (auditLog *tierqv1.Trail, err error) {
 	// This call reads the token now, so that the copies from ForTenant share it. The token file may be a pipe, which
 	// can be read only once.
 	if _, err := a.ClientOptions(); err != nil {
@@ -89,7 +89,7 @@ func findAuditLog(ctx context.Context, a *cli.App) (trail *tierqv1.Trail, err er
 	}
 	err = a.ForTenant("").WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		res, err := c.Overview(ctx, &tierqv1.OverviewRequest{})
-		if trail = res.GetTrail(); trail != nil || err != nil {
+		if auditLog = res.GetTrail(); auditLog != nil || err != nil {
 			return err
 		}
 		if slices.Contains(res.Caller.GetRoles(), "operator") {
@@ -99,45 +99,46 @@ func findAuditLog(ctx context.Context, a *cli.App) (trail *tierqv1.Trail, err er
 		return cli.CheckFailed("this token may not read the audit log, or the host has none: use an operator's " +
 			"token, or a token that may consume the audit log's queue")
 	})
-	return trail, err
+	return auditLog, err
 }
 
 // auditLogEnd returns the last address in the audit log's queue. If that queue does not exist, the error tells the user
 // how to create it.
-func auditLogEnd(ctx context.Context, c *client.Client, trail *tierqv1.Trail) (uint64, error) {
-	info, err := c.DescribeQueue(ctx, trail.Queue)
+func auditLogEnd(ctx context.Context, c *client.Client, auditLog *tierqv1.Trail) (uint64, error) {
+	info, err := c.DescribeQueue(ctx, auditLog.Queue)
 	// findAuditLog has confirmed that the caller may read the queue, so NOT_PERMITTED here means that the tenant does
 	// not exist.
 	if !code.Is(err, code.UnknownQueue, code.NotPermitted) {
 		return info.GetLastAddress(), err
 	}
-	fix := advice.Command("tierq queue create %s --mode log --retain-age 365d --tenant %s", trail.Queue, trail.Tenant)
+	fix := advice.Command("tierq queue create %s --mode log --retain-age 365d --tenant %s", auditLog.Queue,
+		auditLog.Tenant)
 	// Only an operator may list tenants. For any other caller the tenant exists, since the caller's token belongs to
 	// it.
 	tenants, err := c.ListTenants(ctx)
-	if err == nil && !slices.ContainsFunc(tenants, func(t *tierqv1.Tenant) bool { return t.Name == trail.Tenant }) {
-		fix = advice.Command("tierq tenant create %s", trail.Tenant) + " and " + fix
+	if err == nil && !slices.ContainsFunc(tenants, func(t *tierqv1.Tenant) bool { return t.Name == auditLog.Tenant }) {
+		fix = advice.Command("tierq tenant create %s", auditLog.Tenant) + " and " + fix
 	}
 	return 0, cli.CheckFailedf("the audit log's queue %s/%s does not exist, so no operation is stored: create "+
 		"it with %s",
-		trail.Tenant, trail.Queue, fix)
+		auditLog.Tenant, auditLog.Queue, fix)
 }
 
 func printAuditLog(ctx context.Context, a *cli.App, q auditread.Query, limit int) error {
-	trail, err := findAuditLog(ctx, a)
+	auditLog, err := findAuditLog(ctx, a)
 	if err != nil {
 		return err
 	}
 	var r *auditread.Reader
 	var older bool
-	err = a.ForTenant(trail.Tenant).RunSteps(ctx,
+	err = a.ForTenant(auditLog.Tenant).RunSteps(ctx,
 		func(ctx context.Context, c *client.Client) (_ bool, _ float64, _ string, err error) {
 			if r == nil {
-				last, err := auditLogEnd(ctx, c, trail)
+				last, err := auditLogEnd(ctx, c, auditLog)
 				if err != nil {
 					return false, 0, "", err
 				}
-				r = auditread.NewReader(trail.Queue, last, q)
+				r = auditread.NewReader(auditLog.Queue, last, q)
 			}
 			older, err = r.Step(ctx, c)
 			return older && len(r.Acts) < limit, r.Progress(), fmt.Sprintf("%d found", len(r.Acts)), err

@@ -150,14 +150,14 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 	}
 	// A call that Ctrl-C has interrupted must not appear as a finding. So the report is captured after each completed
 	// step, and a cancelled run prints the last captured report.
-	var sound func() error
+	var printReport func() error
 	cancelled := func() bool {
 		if !cli.IsCancelled(ctx) {
-			sound = report(a, d, view)
+			printReport = report(a, d, view)
 			return false
 		}
-		if sound != nil {
-			_ = sound() // A print error is dropped, because the caller reports the cancellation.
+		if printReport != nil {
+			_ = printReport() // A print error is dropped, because the caller reports the cancellation.
 		}
 		return true
 	}
@@ -166,7 +166,7 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 		return unfinished
 	}
 	var queues []examinedQueue
-	var unread error
+	var readErr error
 	for _, tenant := range tenants {
 		in := a.ForTenant(tenant)
 		if d.AllTenants {
@@ -188,12 +188,12 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 		if len(tenants) > 1 {
 			d.check("queues", tenant, false, resultFail, "some of the tenant's queues are left out: %v", err)
 		}
-		unread = cmp.Or(unread, a.WrapTenantError(tenant, err))
+		readErr = cmp.Or(readErr, a.WrapTenantError(tenant, err))
 	}
 	if d.examineStats(ctx, listeners, queues); cancelled() {
 		return unfinished
 	}
-	if err := cmp.Or(report(a, d, view)(), unread); err != nil {
+	if err := cmp.Or(report(a, d, view)(), readErr); err != nil {
 		return err
 	}
 	if n := d.failed(); n > 0 {

@@ -53,7 +53,7 @@ type queueReading struct {
 // queue.
 func examineQueues(
 	ctx context.Context, a *cli.App, c *client.Client, d *examination, names []string,
-) (found []examinedQueue, unread error) {
+) (found []examinedQueue, readErr error) {
 	all := len(names) == 0
 	if all {
 		for q, err := range c.Queues(ctx, &tierqv1.ListQueuesRequest{SkipCold: d.skipCold}) {
@@ -77,7 +77,7 @@ func examineQueues(
 			}, r.queue.Partitions...)
 		default:
 			d.check("queues", name, false, resultFail, "not examined: %v", r.err)
-			unread = cmp.Or(unread, r.err)
+			readErr = cmp.Or(readErr, r.err)
 		}
 		if r.queue != nil && !gone {
 			d.checkQueue(a.Tenant, r)
@@ -92,7 +92,7 @@ func examineQueues(
 		}
 		return groups.of(ctx, c, queue)
 	})
-	return found, unread
+	return found, readErr
 }
 
 // readQueues fetches the data of the named queues concurrently, and then their digests. It records no findings.

@@ -247,11 +247,11 @@ func (d *examination) examineLeases(subject string, g groupStats) {
 	d.check("leases", subject, h.Leased <= g.Counters.Unfinished+h.Unresolved, resultWarn,
 		"%d messages are leased, but only %d are unfinished: run the check again",
 		h.Leased, g.Counters.Unfinished)
-	held := uint64(0)
+	leased := uint64(0)
 	for _, c := range h.Consumers {
-		held += c.Leased
+		leased += c.Leased
 		d.check("consumers", subject+" "+c.Name, g.MaxConsumer == 0 || c.Leased <= g.MaxConsumer, resultFail, lowered, c.Leased, g.MaxConsumer)
 	}
-	d.check("consumers", subject, held <= h.Leased, resultFail,
-		"the consumers have %d leases, but the group counts %d", held, h.Leased)
+	d.check("consumers", subject, leased <= h.Leased, resultFail,
+		"the consumers have %d leases, but the group counts %d", leased, h.Leased)
 }

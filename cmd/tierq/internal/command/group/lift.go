@@ -68,17 +68,17 @@ func lift(ctx context.Context, a *cli.App, req *tierqv1.LiftHoldsRequest, retry 
 	if err != nil {
 		return err
 	}
-	act := &tierqv1.ActOnMessagesRequest{Queue: req.Queue, Group: req.Group, Act: tierqv1.Act_ACT_RETRY, DryRun: !retry,
-		Query: &tierqv1.MessageQuery{
+	action := &tierqv1.ActOnMessagesRequest{Queue: req.Queue, Group: req.Group, Act: tierqv1.Act_ACT_RETRY,
+		DryRun: !retry, Query: &tierqv1.MessageQuery{
 			Key: req.Key, States: []tierqv1.MessageState{tierqv1.MessageState_MESSAGE_STATE_RETRYING}}}
-	sum, err := bulk.Run(ctx, a, []*tierqv1.ActOnMessagesRequest{act})
+	sum, err := bulk.Run(ctx, a, []*tierqv1.ActOnMessagesRequest{action})
 	retried, waiting := sum.Changed, uint64(0)
 	if !retry {
 		retried, waiting = 0, sum.Changed
 	}
 	t.AddRow(lifted, retried)
 	printErr := a.PrintOne(t)
-	bulk.NoteHolds(a, act, sum.Holds)
+	bulk.NoteHolds(a, action, sum.Holds)
 	if err != nil {
 		a.Note("the holds are lifted, but messages may still wait for their own delays: repeat the command")
 	} else if waiting > 0 {

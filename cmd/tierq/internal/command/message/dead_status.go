@@ -161,8 +161,8 @@ func followRedrive(ctx context.Context, a *cli.App, c *client.Client, name strin
 }
 
 func awaitRedrive(ctx context.Context, c *client.Client, name string, shown *atomic.Pointer[tierqv1.Redrive],
-	patience time.Duration) error {
-	well := time.Now()
+	timeout time.Duration) error {
+	lastHealthy := time.Now()
 	for pause := firstRedrivePoll; isActive(shown.Load()); pause = min(2*pause, lastRedrivePoll) {
 		select {
 		case <-ctx.Done():
@@ -176,8 +176,8 @@ func awaitRedrive(ctx context.Context, c *client.Client, name string, shown *ato
 		r := list[0]
 		if was := shown.Swap(r); r.GetProblem() == nil || r.GetRedriven() > was.GetRedriven() ||
 			r.GetState() != tierqv1.RedriveState_REDRIVE_STATE_RUNNING {
-			well = time.Now()
-		} else if time.Since(well) > patience {
+			lastHealthy = time.Now()
+		} else if time.Since(lastHealthy) > timeout {
 			return r.GetProblem().Err()
 		}
 	}

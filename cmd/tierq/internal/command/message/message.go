@@ -45,8 +45,8 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-func bulkCommand(a *cli.App, act tierqv1.Act, verb, short, more string) *cobra.Command {
-	req := &tierqv1.ActOnMessagesRequest{Act: act}
+func bulkCommand(a *cli.App, action tierqv1.Act, verb, short, more string) *cobra.Command {
+	req := &tierqv1.ActOnMessagesRequest{Act: action}
 	var which queryFlags
 	var in cli.PartitionFlag
 	var all bool
@@ -82,7 +82,7 @@ func bulkCommand(a *cli.App, act tierqv1.Act, verb, short, more string) *cobra.C
 	fs.BoolVar(&req.DryRun, "dry-run", false, "count the matching messages, and change nothing")
 	fs.BoolVar(&req.TakeHeld, "take-held", false,
 		"include messages that are leased to consumers; their receipts become invalid")
-	if act == tierqv1.Act_ACT_BURY {
+	if action == tierqv1.Act_ACT_BURY {
 		fs.StringVar(&req.Reason, "why", "", "reason to record on the dead letters (default \"buried by an operator\")")
 	}
 	in.Register(c, "all; an address needs a partition if the queue has several")
@@ -180,15 +180,15 @@ func reportLeased(t *cli.Table, sum *tierqv1.ActOnMessagesResponse) error {
 	if sum.Held == 0 {
 		return nil
 	}
-	type held struct {
+	type leased struct {
 		Partition uint32 `json:"partition"`
 		Address   uint64 `json:"address"`
 		Consumer  string `json:"consumer"`
 	}
-	var list []held
+	var list []leased
 	var names []string
 	for i, m := range sum.HeldMessages {
-		if list = append(list, held{m.Partition, m.Address, m.Consumer}); i < maxLeasedListed {
+		if list = append(list, leased{m.Partition, m.Address, m.Consumer}); i < maxLeasedListed {
 			holder := "a consumer without a name"
 			if m.Consumer != "" {
 				holder = strconv.Quote(m.Consumer)

@@ -50,8 +50,8 @@ func noteMovedAfterBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnM
 	for _, req := range calls {
 		named += len(req.Addresses)
 	}
-	takesLetters := calls[0].Act == tierqv1.Act_ACT_RETRY || calls[0].Act == tierqv1.Act_ACT_REMOVE
-	if !takesLetters || !asksForDead(calls[0].Query) && matched >= uint64(named) {
+	affectsDead := calls[0].Act == tierqv1.Act_ACT_RETRY || calls[0].Act == tierqv1.Act_ACT_REMOVE
+	if !affectsDead || !asksForDead(calls[0].Query) && matched >= uint64(named) {
 		return
 	}
 	withNoteClient(ctx, a, func(ctx context.Context, c *client.Client) {

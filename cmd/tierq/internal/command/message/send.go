@@ -270,14 +270,14 @@ func (s *lineSender) line() (int64, int64, string) {
 // all published lines.
 func (s *lineSender) run(ctx context.Context) error {
 	futures := make(chan sentLine, maxLinesInFlight)
-	patience, release := outlasting(ctx, cancelGrace)
+	graceCtx, release := outlasting(ctx, cancelGrace)
 	defer release()
 	var counter sync.WaitGroup
 	counter.Add(1)
 	go func() {
 		defer counter.Done()
 		for f := range futures {
-			s.count(patience, f)
+			s.count(graceCtx, f)
 		}
 	}()
 	err := s.publish(ctx, futures)

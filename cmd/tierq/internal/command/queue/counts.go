@@ -91,8 +91,8 @@ func addQueueCounts(t *cli.Table, counts []*queueCounts) {
 func countQueues(ctx context.Context, a *cli.App, c *client.Client, qs []*tierqv1.Queue) []*queueCounts {
 	counting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	patience := a.TimeoutOr(countsIdleTimeout)
-	giveUp := time.AfterFunc(patience, cancel)
+	timeout := a.TimeoutOr(countsIdleTimeout)
+	giveUp := time.AfterFunc(timeout, cancel)
 	defer giveUp.Stop()
 	counts := make([]*queueCounts, len(qs))
 	var calls errgroup.Group
@@ -105,7 +105,7 @@ func countQueues(ctx context.Context, a *cli.App, c *client.Client, qs []*tierqv
 			q, err := c.DescribeQueue(counting, listed.Name)
 			if err == nil && q.Id == listed.Id && isCountable(q) {
 				counts[i] = countsOf(q)
-				giveUp.Reset(patience)
+				giveUp.Reset(timeout)
 			}
 			return nil
 		})

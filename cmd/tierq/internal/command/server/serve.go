@@ -57,9 +57,9 @@ func runHost(ctx context.Context, a *cli.App, cfg node.Config) error {
 		return cli.Usagef("log: %q is not a level: use debug, info, warn or error", cfg.Log)
 	}
 	defer func() { _ = log.Sync() }()
-	patience, release := untilSecondSignal()
+	graceCtx, release := untilSecondSignal()
 	defer release()
-	return hostError(node.RunService(ctx, patience, cfg, log))
+	return hostError(node.RunService(ctx, graceCtx, cfg, log))
 }
 
 func commandOf(r node.Role) string {
