@@ -8,6 +8,7 @@ package program
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,9 +35,13 @@ func build(flags ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// The lock makes other test processes wait for this link instead of repeating it. Because the directory is opened,
-	// go test also drops a cached result when a file of the command changes.
-	source, err := os.Open(filepath.Join(root, "cmd", "tierq"))
+	// The walk opens every directory of the command, so that go test drops a cached result when a file there changes.
+	dir := filepath.Join(root, "cmd", "tierq")
+	if err := filepath.WalkDir(dir, func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
+		return "", err
+	}
+	// The lock makes other test processes wait for this link instead of repeating it.
+	source, err := os.Open(dir)
 	if err != nil {
 		return "", err
 	}
