@@ -16,8 +16,8 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Cold is a host's stopped replicas (DESIGN.md#cold-shards). RaftHost's proposals and reads wake a cold replica by
-// themselves. Cold lets a caller look at one without a wake. Safe for concurrent use.
+// Cold is a host's stopped replicas (internal/coldstart/DESIGN.md). RaftHost's proposals and reads wake a cold replica
+// by themselves. Cold lets a caller look at one without a wake. Safe for concurrent use.
 type Cold struct {
 	engine    *engine.Engine
 	store     *store.Store

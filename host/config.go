@@ -105,11 +105,12 @@ type Config struct {
 	HeartbeatTicks uint64
 
 	// NoSleep keeps every shard awake that has a replica on this host. Otherwise a shard stops its heartbeats after 20
-	// idle election timeouts (host/DESIGN.md#sleep).
+	// idle election timeouts (host/internal/quiesce/DESIGN.md).
 	NoSleep bool
 
 	// ColdAbove is how many replicas the fleet's fullest host may have before idle shards stop, and new shards wait for
-	// their first use (host/DESIGN.md#cold-shards). RaftHost.Reader and RaftHost.SelfReplica know no cold replica.
+	// their first use (host/internal/coldstart/DESIGN.md). RaftHost.Reader and RaftHost.SelfReplica know no cold
+	// replica.
 	//
 	// Defaults to catalog.MaxReplicasPerHost, and must not be greater.
 	ColdAbove int

@@ -2,7 +2,7 @@ package host
 
 import "github.com/tierq/tierq/host/internal/health"
 
-// The methods of RaftHost that tell the health of the fleet's hosts and links (DESIGN.md#health).
+// The methods of RaftHost that tell the health of the fleet's hosts and links (internal/health/DESIGN.md).
 
 // Condition is the judgement of one host: its state, the cause of that state, and this host's contact with it.
 type Condition = health.Condition

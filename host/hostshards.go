@@ -34,8 +34,8 @@ func (h *RaftHost) Propose(ctx context.Context, shard uint64, cmd []byte) (queue
 	return h.engine.Propose(ctx, shard, cmd)
 }
 
-// Time returns the present for a shard (DESIGN.md#clocks). The error is CLOCK_SKEW while this host's clock differs from
-// the fleet's.
+// Time returns the present for a shard (internal/clock/DESIGN.md). The error is CLOCK_SKEW while this host's clock
+// differs from the fleet's.
 func (h *RaftHost) Time(shard uint64) (ShardTime, error) { return h.engine.Time(shard) }
 
 // Stamp returns the time for a shard's next command, which is the Stamp of Time.

@@ -30,7 +30,8 @@ const (
 	probeSoon  = 500 * time.Millisecond
 )
 
-// monitor measures this host's progress, has the roster judge the fleet, and passes changes on (DESIGN.md#health).
+// monitor measures this host's progress, has the roster judge the fleet, and passes changes on
+// (internal/health/DESIGN.md).
 type monitor struct {
 	*env.Env
 	engine     *engine.Engine

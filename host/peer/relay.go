@@ -15,7 +15,7 @@ import (
 )
 
 // If a host does not answer this host and does answer a third host, the third host relays all calls to it
-// (host/DESIGN.md#relays). This file chooses the way, and tunnel.go makes the connections.
+// (host/internal/health/DESIGN.md#relays). This file chooses the way, and tunnel.go makes the connections.
 
 const (
 	// directAnswers is how many calls in a row must pass the direct link before the relay ends. If the relay is needed

@@ -52,7 +52,7 @@ func TestManualUsesUsualTerms(t *testing.T) {
 	assert.Empty(t, privateWordsIn(makefileProse(tr.texts["Makefile"])), "Makefile")
 	var guides strings.Builder
 	for name := range tr.pages {
-		isDesign := path.Base(name) == "DESIGN.md" && !strings.HasPrefix(name, "host/")
+		isDesign := path.Base(name) == "DESIGN.md"
 		if !strings.HasPrefix(name, "docs/") && !slices.Contains(otherPages, name) && !isDesign {
 			continue
 		}

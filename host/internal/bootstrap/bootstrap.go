@@ -1,5 +1,7 @@
-// Package bootstrap brings a host into its fleet (host/DESIGN.md#identity). The host finds the fleet or forms it,
-// registers in the catalog, and refuses to start from the wrong data directory. The package knows no Raft engine.
+// Package bootstrap brings a starting host into its fleet. A [Joiner] finds the fleet or forms a new one, and registers
+// the host in the catalog. It refuses a host that starts from the wrong data directory.
+//
+// The package does not use the Raft engine. DESIGN.md has the rules.
 package bootstrap
 
 import (

@@ -1,5 +1,5 @@
 // Package cold keeps what a host knows of its stopped replicas: their notes, their due times, and those that wait for
-// their turn to catch up (host/DESIGN.md#cold-shards). The package knows no Raft engine and no clock.
+// their turn to catch up (host/internal/coldstart/DESIGN.md). The package knows no Raft engine and no clock.
 package cold
 
 import (

@@ -1,7 +1,8 @@
-// Package diskspace decides what fits the disk of a data directory.
+// Package diskspace decides whether a large write fits on the data directory's disk.
 //
-// The Raft log and the store end the process when a write finds no space. So a replica asks a Disk before it takes
-// anything large, and waits if the answer is no. A reserve file lets a host start on a disk that filled up anyway.
+// The Raft log and the store end the process if a write finds the disk full. A replica therefore asks a [Disk] before
+// it accepts anything large, and waits if there is too little space. A reserve file lets a host start even if the disk
+// has filled up.
 package diskspace
 
 import (

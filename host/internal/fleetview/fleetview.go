@@ -1,6 +1,10 @@
-// Package fleetview is what one host knows of its fleet. A [Cache] has the catalog, and an [AddressBook] the addresses. A [Roster]
-// adds the reports of the other hosts: who is alive, who leads, and who has room. A [Client] reads and changes the
-// catalog. The package knows no Raft engine.
+// Package fleetview holds one host's view of its fleet.
+//
+// A [Cache] keeps the newest known catalog, and an [AddressBook] keeps the hosts' addresses. A [Roster] combines the
+// catalog with the other hosts' reports: it says which hosts are alive, which replica leads a shard, and which hosts
+// have disk space. A [Client] reads and changes the catalog.
+//
+// The package does not use the Raft engine.
 package fleetview
 
 import (

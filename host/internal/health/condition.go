@@ -1,4 +1,4 @@
-// Package health judges the hosts of a fleet by their progress (host/DESIGN.md#health). Each host measures its own
+// Package health judges the hosts of a fleet by their progress (DESIGN.md). Each host measures its own
 // disk and links with a [Meter], and reports the [Signals]. Each host's [Judge] applies the same rules to all reports,
 // and every decision about a host reads the resulting [Condition].
 //

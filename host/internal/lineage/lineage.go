@@ -1,10 +1,11 @@
-// Package lineage finds out that a data directory is an older copy (host/DESIGN.md#identity).
+// Package lineage detects that a data directory is an outdated copy, which may have forgotten votes and entries.
 //
-// A directory records each run, which is one start of its host, and its Raft log numbers every durable batch. Run and
-// batch make a point. Each host remembers the newest point of every other host. A directory that has not passed the
-// point which another host remembers may have forgotten votes and entries.
+// A directory records each run (one start of its host), and its Raft log numbers every durable batch. A run and a batch
+// number make a point. Each host remembers the newest point of every other host. A directory is outdated if it has not
+// reached a point that another host remembers.
 //
-// The package knows nothing of replicas, and does not decide what follows from a verdict.
+// The package knows nothing about replicas, and its caller decides what an outdated host does.
+// host/internal/bootstrap/DESIGN.md#outdated-directories has the rules.
 package lineage
 
 import "github.com/tierq/tierq/host/peer/peerv1"

@@ -1,11 +1,13 @@
-// Package logpin decides for how long a host keeps a shard's log for a replica that fetches a state beside Raft, and when
-// that replica gets Raft's stream instead.
+// Package logpin decides how long a host pins a shard's log for a replica that fetches a state outside Raft. A pinned
+// log is not compacted, so the replica can replay the entries that follow the fetched state. The package also decides
+// when that replica gets a Raft snapshot instead.
 //
 //	invited ──the replica lists──▶ held ──no news for Lapse──▶ forgotten
 //	   └──────────────┬─────────────┘                             ▲
 //	          a bound is passed, or the replica gives up ──▶ refused
 //
-// Only a leader invites. Every full replica holds, so a hold outlives a change of leader.
+// Only the leader invites a replica to fetch. Every full replica pins its log (the state "held"), so the pin survives a
+// change of leader.
 package logpin
 
 import (

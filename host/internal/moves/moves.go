@@ -1,4 +1,4 @@
-// Package moves replaces a shard's replica by another one (host/DESIGN.md#moves-and-rebuilds). The package knows no
+// Package moves replaces a shard's replica by another one (DESIGN.md#moves-and-rebuilds). The package knows no
 // Raft engine. Four hosts take part in a move:
 //
 //	the catalog's leader    begins the moves that are due, and gives up those that cannot end (Planner)

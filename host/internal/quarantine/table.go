@@ -1,6 +1,8 @@
-// Package quarantine has the rules for quarantined, disputed and unproven replicas
-// (host/DESIGN.md#quarantine-and-dispute): which replica serves, and which replica may leave. The package stores
-// nothing, stops no replica, and knows no Raft engine.
+// Package quarantine decides which replica may serve, and which replica may be removed, while a shard has quarantined,
+// disputed or unproven replicas. Such a status is called the replica's standing.
+//
+// The package only decides: it stores nothing, stops no replica, and does not use the Raft engine. DESIGN.md has the
+// rules.
 package quarantine
 
 import (

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Point is a moment in the life of a data directory (host/DESIGN.md#identity).
+// Point is a moment in the life of a data directory (host/internal/bootstrap/DESIGN.md#outdated-directories).
 type Point struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Incarnation uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
