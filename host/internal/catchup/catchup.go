@@ -37,7 +37,7 @@ const (
 	probeTicks = 20
 )
 
-// Manager runs this host's fetches, and holds its logs for the fetches of all hosts (host/DESIGN.md#catch-up).
+// Manager runs this host's fetches, and holds its logs for the fetches of all hosts (DESIGN.md).
 type Manager struct {
 	*env.Env
 	engine      *engine.Engine

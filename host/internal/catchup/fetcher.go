@@ -9,7 +9,7 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Fetcher brings a shard's state from other hosts into a stage, beside Raft (host/DESIGN.md#catch-up).
+// Fetcher brings a shard's state from other hosts into a stage, beside Raft (DESIGN.md).
 type Fetcher interface {
 	// Fetch returns soon after ctx ends. After an error the stage keeps what has arrived.
 	Fetch(context.Context, FetchOrder) (Fetched, error)

@@ -12,7 +12,7 @@ import (
 )
 
 // A machine may boot with a wrong clock, which NTP corrects a little later. The rules of this file cover the time in
-// which no other host can tell (host/DESIGN.md#clocks).
+// which no other host can tell (DESIGN.md).
 const (
 	// clockSyncWait is the time that NTP gets after a boot, and that the other hosts of a growing single server get for
 	// their first answer.

@@ -171,7 +171,7 @@ func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
 	return queue.Stamp(c.accepted + (now - c.at + c.earliest).Milliseconds())
 }
 
-// readLocked reads the wall clock, and decides which time the host goes by (host/DESIGN.md#clocks).
+// readLocked reads the wall clock, and decides which time the host goes by (DESIGN.md).
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
 	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed

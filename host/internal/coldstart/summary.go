@@ -20,7 +20,7 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Summaries knows this host's cold replicas (host/DESIGN.md#cold-shards), and implements peer.Cold.
+// Summaries knows this host's cold replicas (DESIGN.md), and implements peer.Cold.
 type Summaries struct {
 	*env.Env
 	*cold.Table

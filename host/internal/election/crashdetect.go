@@ -24,7 +24,7 @@ import (
 )
 
 // When a host's process ends, killed or not, its operating system closes its connections and refuses new ones, so the others can know at once
-// what the silence of an election timeout would tell them later (host/DESIGN.md#elections). A host that has lost its connections from another one asks
+// what the silence of an election timeout would tell them later (DESIGN.md#crash-detection). A host that has lost its connections from another one asks
 // both of that one's ports. If both refuse, the host counts as silent; and the shards that it led get a new leader without waiting, if
 // hosts with a quorum of a shard's replicas have lost it too. An unreachable machine, or one that is cut off, refuses nothing: there the
 // election timeout decides, as ever.

@@ -41,7 +41,7 @@ func NewFirstElection(e *env.Env, o Options) *FirstElection {
 }
 
 // Begin begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
-// need not wait for an election timeout. By the message of a handover, as for a leader that has ended (host/DESIGN.md#elections); it counts only in
+// need not wait for an election timeout. By the message of a handover, as for a leader that has ended (DESIGN.md#new-shards); it counts only in
 // the term before the first election. Without byTurn the replica that a call has woken begins (waking.go).
 func (e *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn bool) {
 	if p.QueueID == 0 || run.Witness {

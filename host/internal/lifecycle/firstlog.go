@@ -15,7 +15,7 @@ import (
 // FirstLog returns the committed entries with which a full replica of a new 2 + 1 shard begins: the engine's own two,
 // which name the full replicas, and a third that adds the witness. The engine cannot make the third, and would need
 // both full replicas for the first election. The result is nil for any other shard, and never changes for a placement.
-// Part of the format. host/DESIGN.md#birth has the argument for its safety.
+// Part of the format. host/internal/election/DESIGN.md#new-shards has the argument for its safety.
 func FirstLog(p catalog.Placement) []raftpb.Entry {
 	births := []catalog.Birth{catalog.BirthInitial, catalog.BirthInitial, catalog.BirthWitness}
 	if p.Shard == catalog.ShardID || len(p.Replicas) < len(births) {

@@ -26,7 +26,7 @@ const (
 	graceElections = 2
 )
 
-// Quiescer lets idle shards sleep, and wakes them (host/DESIGN.md#sleep). The engine quiesces every idle replica, whatever
+// Quiescer lets idle shards sleep, and wakes them (DESIGN.md). The engine quiesces every idle replica, whatever
 // the state of its shard, and does not wake it for a proposal or a lost leader. The host therefore follows each
 // replica's idle time from outside, and wakes a shard by a quorum read, which every voter counts as activity.
 type Quiescer struct {

@@ -22,7 +22,7 @@ import (
 	"github.com/tierq/tierq/wal"
 )
 
-// A host whose data directory is an older copy refuses to run (host/DESIGN.md#identity). The host gives up no
+// A host whose data directory is an older copy refuses to run (host/internal/bootstrap/DESIGN.md#outdated-directories). The host gives up no
 // replica by itself, because the newer directory may still exist, and may hold the only copy of some messages.
 
 const (

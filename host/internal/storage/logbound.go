@@ -2,7 +2,7 @@ package storage
 
 import "math/bits"
 
-// LogBound is the most bytes of entries that a host's Raft log keeps (host/DESIGN.md#the-size-of-the-log).
+// LogBound is the most bytes of entries that a host's Raft log keeps (host/internal/lifecycle/DESIGN.md#log-compaction).
 type LogBound int64
 
 // The bounds of Config.MaxLogBytes, and of its default.

@@ -66,7 +66,7 @@ func LogQuarantine(log *zap.Logger, key datadir.ReplicaKey, s Standing) {
 		zap.String("reason", s.Reason))
 }
 
-// Standing is the verdict on one full replica (host/DESIGN.md#quarantine-and-dispute). The zero value is a sound replica.
+// Standing is the verdict on one full replica (host/internal/quarantine/DESIGN.md). The zero value is a sound replica.
 type Standing struct {
 	// Quarantined says that the replica is wrong, and Heal that the replica is healed unasked.
 	Quarantined, Heal bool
