@@ -104,86 +104,86 @@ func NewPins(rtt time.Duration) *logpin.Table {
 }
 
 // Forget drops what the Manager remembers of a replica whose shard is gone.
-func (c *Manager) Forget(key datadir.ReplicaKey) { c.healedOnce.Delete(key) }
+func (m *Manager) Forget(key datadir.ReplicaKey) { m.healedOnce.Delete(key) }
 
-func (c *Manager) Wake() { c.wake.Notify() }
+func (m *Manager) Wake() { m.wake.Notify() }
 
 // Enabled says whether this host fetches and serves states. A switch cannot write its record to a stock log.
-func (c *Manager) Enabled() bool {
-	return c.fetcher != nil && c.store != nil && c.engine.RaftLog() != nil
+func (m *Manager) Enabled() bool {
+	return m.fetcher != nil && m.store != nil && m.engine.RaftLog() != nil
 }
 
-func (c *Manager) Run(ctx context.Context) {
-	for c.Enabled() {
-		c.beginJobs()
-		fetches := c.Fetches()
-		c.UpdatePins(fetches)
-		c.jobs.Range(func(_, j any) bool {
+func (m *Manager) Run(ctx context.Context) {
+	for m.Enabled() {
+		m.beginJobs()
+		fetches := m.Fetches()
+		m.UpdatePins(fetches)
+		m.jobs.Range(func(_, j any) bool {
 			j.(*job).review()
 			return true
 		})
 		var tick <-chan time.Time
-		if stages := c.dropStages(); stages+len(fetches)+len(c.pins.All()) > 0 {
+		if stages := m.dropStages(); stages+len(fetches)+len(m.pins.All()) > 0 {
 			tick = time.After(checkEvery)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
-		case <-c.wake:
+		case <-m.wake:
 		}
 	}
 }
 
 // beginJobs gives a job to each replica of this host that is invited, or is to be healed.
-func (c *Manager) beginJobs() {
-	for _, s := range c.isolation.Reports() {
-		c.begin(datadir.ReplicaKey{Shard: s.Shard, Replica: s.Replica})
+func (m *Manager) beginJobs() {
+	for _, s := range m.isolation.Reports() {
+		m.begin(datadir.ReplicaKey{Shard: s.Shard, Replica: s.Replica})
 	}
-	for _, d := range c.failures.Damaged() {
-		c.begin(datadir.ReplicaKey{Shard: d.Shard, Replica: d.Replica})
+	for _, d := range m.failures.Damaged() {
+		m.begin(datadir.ReplicaKey{Shard: d.Shard, Replica: d.Replica})
 	}
-	for _, host := range c.roster.Catalog().Hosts() {
-		told, _ := c.peers.CatchUp(host.ID)
+	for _, host := range m.roster.Catalog().Hosts() {
+		told, _ := m.peers.CatchUp(host.ID)
 		for _, i := range told.Invitations {
-			c.begin(datadir.ReplicaKey{Shard: i.Shard, Replica: i.Replica})
+			m.begin(datadir.ReplicaKey{Shard: i.Shard, Replica: i.Replica})
 		}
 	}
 }
 
-func (c *Manager) begin(key datadir.ReplicaKey) {
-	if _, runs := c.jobs.Load(key.Shard); runs || !c.stays(key) {
+func (m *Manager) begin(key datadir.ReplicaKey) {
+	if _, runs := m.jobs.Load(key.Shard); runs || !m.stays(key) {
 		return
 	}
-	heal := c.needsHeal(key)
-	if _, invited := c.invitation(key); !heal && (!invited || c.isCaughtUp(key.Shard)) {
+	heal := m.needsHeal(key)
+	if _, invited := m.invitation(key); !heal && (!invited || m.isCaughtUp(key.Shard)) {
 		return
 	}
-	j := newJob(c, key, heal)
-	c.jobs.Store(key.Shard, j)
-	c.Tasks.Go(func(ctx context.Context) {
+	j := newJob(m, key, heal)
+	m.jobs.Store(key.Shard, j)
+	m.Tasks.Go(func(ctx context.Context) {
 		j.run(ctx)
-		c.jobs.Delete(key.Shard)
-		c.peers.ReportSoon()
-		c.Wake()
+		m.jobs.Delete(key.Shard)
+		m.peers.ReportSoon()
+		m.Wake()
 	})
 }
 
 // stays says whether a replica is this host's, and its data are neither lost nor being removed.
-func (c *Manager) stays(key datadir.ReplicaKey) bool {
-	rec := c.journal.Get(key)
-	return key.Replica != 0 && c.roster.Present(key.Shard) == key && !rec.Lost && !rec.Removing
+func (m *Manager) stays(key datadir.ReplicaKey) bool {
+	rec := m.journal.Get(key)
+	return key.Replica != 0 && m.roster.Present(key.Shard) == key && !rec.Lost && !rec.Removing
 }
 
-func (c *Manager) needsHeal(key datadir.ReplicaKey) bool {
-	return c.verdicts.Get(key).Heal || c.failures.IsDamaged(key.Shard)
+func (m *Manager) needsHeal(key datadir.ReplicaKey) bool {
+	return m.verdicts.Get(key).Heal || m.failures.IsDamaged(key.Shard)
 }
 
 // invitation returns the leader's invitation of a replica of this host, unless the leader's log reaches the replica.
-func (c *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
-	_, leader, _, _ := c.roster.Leader(key.Shard)
-	told, age := c.peers.CatchUp(leader)
-	marks, runs := c.engine.LogMarks(key.Shard)
+func (m *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
+	_, leader, _, _ := m.roster.Leader(key.Shard)
+	told, age := m.peers.CatchUp(leader)
+	marks, runs := m.engine.LogMarks(key.Shard)
 	for _, i := range told.Invitations {
 		if (datadir.ReplicaKey{Shard: i.Shard, Replica: i.Replica}) == key {
 			return i, runs && age < fetchSilence && max(marks.Commit, marks.Snapshot)+1 < i.First
@@ -193,14 +193,14 @@ func (c *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
 }
 
 // isCaughtUp says whether this host's replica has applied all that its leader last reported.
-func (c *Manager) isCaughtUp(shard uint64) bool {
-	run, err := c.engine.FullReplica(shard)
-	_, leader, _, _ := c.roster.Leader(shard)
-	report, told := c.peers.Reported(leader, shard)
-	return err == nil && (leader == c.HostID || told && run.Applied() >= max(report.Applied, 1))
+func (m *Manager) isCaughtUp(shard uint64) bool {
+	run, err := m.engine.FullReplica(shard)
+	_, leader, _, _ := m.roster.Leader(shard)
+	report, told := m.peers.Reported(leader, shard)
+	return err == nil && (leader == m.HostID || told && run.Applied() >= max(report.Applied, 1))
 }
 
-func (c *Manager) UpdatePins(all []peer.FetchReport) {
+func (m *Manager) UpdatePins(all []peer.FetchReport) {
 	var fetches []logpin.Fetch
 	heldLogs := map[uint64]int64{}
 	for _, r := range all {
@@ -208,28 +208,28 @@ func (c *Manager) UpdatePins(all []peer.FetchReport) {
 			Key: logpin.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
 			Waiting: r.Phase == peer.PhaseWaiting, GivenUp: r.Phase == peer.PhaseGivenUp,
 		}
-		if run, err := c.engine.FullReplica(r.Shard); err == nil {
+		if run, err := m.engine.FullReplica(r.Shard); err == nil {
 			f.Applied = run.Applied()
-		} else if r.Host != c.HostID {
+		} else if r.Host != m.HostID {
 			continue
 		}
-		log, _ := c.engine.RaftLog().Replica(r.Shard, c.roster.Present(r.Shard).Replica)
+		log, _ := m.engine.RaftLog().Replica(r.Shard, m.roster.Present(r.Shard).Replica)
 		f.LogBytes = uint64(log.EntryBytes)
 		fetches = append(fetches, f)
-		if c.pins.Holds(r.Shard) {
+		if m.pins.Holds(r.Shard) {
 			heldLogs[r.Shard] = log.EntryBytes
 		}
 	}
-	spare, left := c.disk.Spare(), c.disk.LogBound().HeldBytes()
+	spare, left := m.disk.Spare(), m.disk.LogBound().HeldBytes()
 	for _, bytes := range heldLogs {
 		if left -= bytes; left < 0 {
 			spare = 0 // ends the holds whose logs have grown
 		}
 	}
-	for key, s := range c.pins.Update(fetches, spare, time.Now()) {
-		c.peers.ReportSoon()
+	for key, s := range m.pins.Update(fetches, spare, time.Now()) {
+		m.peers.ReportSoon()
 		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, logpin.ErrGivenUp) {
-			c.Log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
+			m.Log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
 				event.Is("hold-ended"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica),
 				zap.Error(s.Refused))
 		}
@@ -237,41 +237,41 @@ func (c *Manager) UpdatePins(all []peer.FetchReport) {
 }
 
 // dropStages frees the stages that no fetch will use, and returns how many stages there were.
-func (c *Manager) dropStages() int {
-	staged := c.store.Staged()
+func (m *Manager) dropStages() int {
+	staged := m.store.Staged()
 	for _, shard := range staged {
-		if _, runs := c.jobs.Load(shard); !runs && (!c.stays(c.roster.Present(shard)) || c.isCaughtUp(shard)) {
-			c.dropStage(shard)
+		if _, runs := m.jobs.Load(shard); !runs && (!m.stays(m.roster.Present(shard)) || m.isCaughtUp(shard)) {
+			m.dropStage(shard)
 		}
 	}
 	return len(staged)
 }
 
-func (c *Manager) dropStage(shard uint64) {
-	s, err := c.store.Shard(shard)
+func (m *Manager) dropStage(shard uint64) {
+	s, err := m.store.Shard(shard)
 	if err == nil {
 		err = s.DropStage()
 	}
 	if err != nil {
-		c.Log.Debug("a stage is not dropped yet", zap.Uint64("shard", shard), zap.Error(err))
+		m.Log.Debug("a stage is not dropped yet", zap.Uint64("shard", shard), zap.Error(err))
 	}
 }
 
 // OnSnapshotChunk ends the fetch of a shard whose leader sends the whole state.
-func (c *Manager) OnSnapshotChunk(shard uint64) {
-	if j, ok := c.jobs.Load(shard); ok {
+func (m *Manager) OnSnapshotChunk(shard uint64) {
+	if j, ok := m.jobs.Load(shard); ok {
 		j.(*job).cancel(errStreamed)
 	}
 }
 
 // Report returns what this host tells the others.
-func (c *Manager) Report() peer.CatchUp {
-	out := peer.CatchUp{Able: c.Enabled()}
-	c.jobs.Range(func(_, j any) bool {
+func (m *Manager) Report() peer.CatchUp {
+	out := peer.CatchUp{Able: m.Enabled()}
+	m.jobs.Range(func(_, j any) bool {
 		out.Fetches = append(out.Fetches, j.(*job).status.get())
 		return true
 	})
-	for key, s := range c.pins.All() {
+	for key, s := range m.pins.All() {
 		i := peer.Invitation{Shard: key.Shard, Replica: key.Replica, First: s.First}
 		if s.Held {
 			i.HeldFrom = max(s.From, 1)
@@ -283,26 +283,26 @@ func (c *Manager) Report() peer.CatchUp {
 	return out
 }
 
-func (c *Manager) reportOf(hostID uint64) (told peer.CatchUp, age time.Duration) {
-	if hostID == c.HostID {
-		return c.Report(), 0
+func (m *Manager) reportOf(hostID uint64) (told peer.CatchUp, age time.Duration) {
+	if hostID == m.HostID {
+		return m.Report(), 0
 	}
-	return c.peers.CatchUp(hostID)
+	return m.peers.CatchUp(hostID)
 }
 
 // HealsInPlace says whether a wrong or damaged replica is left to its own host, and is not rebuilt.
-func (c *Manager) HealsInPlace(shard uint64, id queue.ReplicaID) bool {
-	hostID, _ := c.roster.HostOf(shard, id)
-	told, _ := c.reportOf(hostID)
+func (m *Manager) HealsInPlace(shard uint64, id queue.ReplicaID) bool {
+	hostID, _ := m.roster.HostOf(shard, id)
+	told, _ := m.reportOf(hostID)
 	return told.Able && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
 		return f.Shard == shard && f.Heal && f.Phase == peer.PhaseGivenUp
 	})
 }
 
 // Fetches implements RaftHost.Fetches.
-func (c *Manager) Fetches() (all []peer.FetchReport) {
-	for _, host := range c.roster.Catalog().Hosts() {
-		if told, age := c.reportOf(host.ID); age < fetchSilence {
+func (m *Manager) Fetches() (all []peer.FetchReport) {
+	for _, host := range m.roster.Catalog().Hosts() {
+		if told, age := m.reportOf(host.ID); age < fetchSilence {
 			all = append(all, told.Fetches...)
 		}
 	}
@@ -323,10 +323,10 @@ type Stats struct {
 }
 
 // Stats implements RaftHost.CatchUpStats.
-func (c *Manager) Stats() Stats {
-	s := Stats{Fetched: c.fetched.Load(), Healed: c.healed.Load(), GivenUp: c.givenUp.Load(),
-		StreamedBytes: c.outbound.SentBytes()}
-	for _, state := range c.pins.All() {
+func (m *Manager) Stats() Stats {
+	s := Stats{Fetched: m.fetched.Load(), Healed: m.healed.Load(), GivenUp: m.givenUp.Load(),
+		StreamedBytes: m.outbound.SentBytes()}
+	for _, state := range m.pins.All() {
 		if state.Held {
 			s.Holds++
 		}

@@ -49,21 +49,21 @@ func hasShard(damaged []peer.DamagedReplica, shard uint64) bool {
 
 // sources returns the other hosts that may serve a shard's state, the leader's host last. unable counts the hosts that
 // only their version or their kind of log keeps from serving.
-func (c *Manager) sources(shard uint64) (hosts []uint64, unable int) {
-	p, _ := c.roster.Placement(shard)
-	_, leader, _, _ := c.roster.Leader(shard)
-	ofLeader, _ := c.peers.CatchUp(leader)
+func (m *Manager) sources(shard uint64) (hosts []uint64, unable int) {
+	p, _ := m.roster.Placement(shard)
+	_, leader, _, _ := m.roster.Leader(shard)
+	ofLeader, _ := m.peers.CatchUp(leader)
 	for _, r := range p.Replicas {
-		if r.HostID == c.HostID || r.Birth == catalog.BirthWitness || !c.roster.Runs(shard, r.ID, r.HostID) {
+		if r.HostID == m.HostID || r.Birth == catalog.BirthWitness || !m.roster.Runs(shard, r.ID, r.HostID) {
 			continue
 		}
-		told, _ := c.peers.CatchUp(r.HostID)
-		report, _ := c.peers.Reported(r.HostID, shard)
+		told, _ := m.peers.CatchUp(r.HostID)
+		report, _ := m.peers.Reported(r.HostID, shard)
 		behind := report.Applied == 0 || slices.ContainsFunc(ofLeader.Invitations, func(i peer.Invitation) bool {
 			return i.Shard == shard && report.LastIndex+1 < i.First
 		})
 		switch {
-		case behind || c.standings.Withholds(shard, r.ID) || hasShard(c.peers.Damaged(r.HostID), shard):
+		case behind || m.standings.Withholds(shard, r.ID) || hasShard(m.peers.Damaged(r.HostID), shard):
 		case !told.Able:
 			unable++
 		case r.HostID == leader:

@@ -20,24 +20,24 @@ const (
 )
 
 // Listing implements RaftHost.Listing.
-func (c *Manager) Listing(
+func (m *Manager) Listing(
 	ctx context.Context, shard, minIndex uint64,
 ) (s *store.Snapshot, index uint64, anchor []byte, err error) {
-	if !c.engine.Enter() {
+	if !m.engine.Enter() {
 		return nil, 0, nil, task.ShuttingDown()
 	}
-	defer c.engine.Leave()
+	defer m.engine.Leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.Tasks.Context(), cancel)()
+	defer context.AfterFunc(m.Tasks.Context(), cancel)()
 	for ; ctx.Err() == nil; task.Pause(ctx, listingPause) {
-		if s, a, err := c.listOnce(ctx, shard, minIndex); err == nil {
+		if s, a, err := m.listOnce(ctx, shard, minIndex); err == nil {
 			return s, a.Applied, a.Encode(), nil
 		} else if !errors.Is(err, lifecycle.ErrNotListable) {
 			return nil, 0, nil, err
 		}
 	}
-	if c.Tasks.Stopped() {
+	if m.Tasks.Stopped() {
 		return nil, 0, nil, task.ShuttingDown()
 	}
 	return nil, 0, nil, &code.Error{
@@ -45,12 +45,12 @@ func (c *Manager) Listing(
 	}
 }
 
-func (c *Manager) listOnce(ctx context.Context, shard, minIndex uint64) (*store.Snapshot, lifecycle.Anchor, error) {
-	run, err := c.engine.FullReplica(shard)
+func (m *Manager) listOnce(ctx context.Context, shard, minIndex uint64) (*store.Snapshot, lifecycle.Anchor, error) {
+	run, err := m.engine.FullReplica(shard)
 	if err != nil {
 		return nil, lifecycle.Anchor{}, err
 	}
-	l := lifecycle.AnchoredLog{Log: c.engine.RaftLog(), Key: run.Key()}
+	l := lifecycle.AnchoredLog{Log: m.engine.RaftLog(), Key: run.Key()}
 	if _, open := run.State(); !open {
 		return nil, lifecycle.Anchor{}, engine.NotReplica(shard)
 	} else if l.Log == nil {
@@ -63,15 +63,15 @@ func (c *Manager) listOnce(ctx context.Context, shard, minIndex uint64) (*store.
 		return nil, lifecycle.Anchor{}, lifecycle.ErrNotListable
 	}
 	if l.Log.EntryBytes(shard, l.Key.Replica) > listingScanBytes {
-		c.engine.SnapshotWithoutCompaction(ctx, shard)
+		m.engine.SnapshotWithoutCompaction(ctx, shard)
 	}
-	state, err := c.store.Shard(shard)
+	state, err := m.store.Shard(shard)
 	if err != nil {
 		return nil, lifecycle.Anchor{}, err
 	}
 	s := state.Snapshot()
 	a, err := l.AnchorOf(ctx, s)
-	if now, _ := c.engine.FullReplica(shard); err == nil && (now != run || a.Index < minIndex || l.Doubts(state, a)) {
+	if now, _ := m.engine.FullReplica(shard); err == nil && (now != run || a.Index < minIndex || l.Doubts(state, a)) {
 		err = lifecycle.ErrNotListable
 	}
 	if err != nil {

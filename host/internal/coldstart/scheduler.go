@@ -60,131 +60,131 @@ func NewScheduler(e *env.Env, o Options, waker *Waker) *Scheduler {
 }
 
 // UnderWay returns the number of the scheduler's wakes that still occupy a slot.
-func (o *Scheduler) UnderWay() int { return int(o.underWay.Load()) }
+func (s *Scheduler) UnderWay() int { return int(s.underWay.Load()) }
 
 // LeavesCold says whether a replica that does not run stays so. If the replica has work, the work gets its turn.
-func (o *Scheduler) LeavesCold(p catalog.Placement, r catalog.Replica) bool {
-	v := o.roster.Catalog()
-	if _, moves := v.Move(p.Shard); moves || !o.summaries.OnIn(v) || p.QueueID == 0 || p.Deleted || r.State.Gone() {
+func (s *Scheduler) LeavesCold(p catalog.Placement, r catalog.Replica) bool {
+	v := s.roster.Catalog()
+	if _, moves := v.Move(p.Shard); moves || !s.summaries.OnIn(v) || p.QueueID == 0 || p.Deleted || r.State.Gone() {
 		return false
 	}
-	note, noted := o.summaries.Of(p.Shard, r)
-	_, known := o.summaries.Get(p.Shard)
+	note, noted := s.summaries.Of(p.Shard, r)
+	_, known := s.summaries.Get(p.Shard)
 	switch {
 	case known && !noted:
 		return false // It has stopped in trouble.
-	case p.Unborn() || o.waker.underWay(p.Shard) != nil:
-	case !noted || LagsBehind(o.roster, p, r, note):
-		o.summaries.Postpone(p.Shard)
-		o.ready.Notify()
+	case p.Unborn() || s.waker.underWay(p.Shard) != nil:
+	case !noted || LagsBehind(s.roster, p, r, note):
+		s.summaries.Postpone(p.Shard)
+		s.ready.Notify()
 	case r.Birth != catalog.BirthWitness && note.Settings != cold.SettingsOf(v, p.Shard):
-		now, _ := o.engine.Clock.Wall()
-		o.summaries.SetAlarm(p.Shard, max(uint64(now), 1), uint64(now))
+		now, _ := s.engine.Clock.Wall()
+		s.summaries.SetAlarm(p.Shard, max(uint64(now), 1), uint64(now))
 	}
 	return true
 }
 
-func (o *Scheduler) Run(ctx context.Context) {
+func (s *Scheduler) Run(ctx context.Context) {
 	ticker := time.NewTicker(scheduleEvery)
 	defer ticker.Stop()
 	laggards := time.Tick(laggardsEvery)
-	o.scheduled = map[uint64]time.Duration{}
+	s.scheduled = map[uint64]time.Duration{}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-o.ready:
+		case <-s.ready:
 		case <-ticker.C:
-			maps.DeleteFunc(o.scheduled, o.hasEnded)
+			maps.DeleteFunc(s.scheduled, s.hasEnded)
 		case <-laggards:
-			o.findLaggards()
+			s.findLaggards()
 		}
-		for ctx.Err() == nil && o.summaries.On() && o.underWay.Load() < scheduledAtOnce && o.next() {
+		for ctx.Err() == nil && s.summaries.On() && s.underWay.Load() < scheduledAtOnce && s.next() {
 		}
 	}
 }
 
 // findLaggards adds a cold replica to the backlog if another host runs a full replica with a shorter log. That replica
 // may be unable to wake the shard: it does not campaign if it has missed its own promotion.
-func (o *Scheduler) findLaggards() {
-	if !o.summaries.On() {
+func (s *Scheduler) findLaggards() {
+	if !s.summaries.On() {
 		return
 	}
-	for _, hostID := range o.roster.Others() {
-		if !o.roster.Up(hostID) {
+	for _, hostID := range s.roster.Others() {
+		if !s.roster.Up(hostID) {
 			continue
 		}
-		for _, shard := range o.peers.Running(hostID) {
-			if o.isAheadOf(hostID, shard) {
-				o.summaries.Postpone(shard)
+		for _, shard := range s.peers.Running(hostID) {
+			if s.isAheadOf(hostID, shard) {
+				s.summaries.Postpone(shard)
 			}
 		}
 	}
 }
 
-func (o *Scheduler) isAheadOf(hostID, shard uint64) bool {
-	if _, runs := o.engine.SelfReplica(shard); runs || o.waker.underWay(shard) != nil {
+func (s *Scheduler) isAheadOf(hostID, shard uint64) bool {
+	if _, runs := s.engine.SelfReplica(shard); runs || s.waker.underWay(shard) != nil {
 		return false
 	}
-	p, own, ok := o.summaries.Own(shard)
+	p, own, ok := s.summaries.Own(shard)
 	other, placed := p.OnHost(hostID)
 	if !ok || !placed || !fleetview.IsFullVoter(own) || other.Birth == catalog.BirthWitness || other.State.Gone() {
 		return false
 	}
-	note, noted := o.summaries.Of(shard, own)
-	got, _ := o.roster.Reported(hostID, shard)
+	note, noted := s.summaries.Of(shard, own)
+	got, _ := s.roster.Reported(hostID, shard)
 	return noted && !got.Cold && got.Replica == uint64(other.ID) && fleetview.CompareLogs(got, note.ShardReport) < 0
 }
 
-func (o *Scheduler) hasEnded(shard uint64, woken time.Duration) bool {
-	_, runs := o.engine.SelfReplica(shard)
-	return !runs && o.waker.underWay(shard) == nil || o.Tasks.Uptime()-woken > scheduledFor
+func (s *Scheduler) hasEnded(shard uint64, woken time.Duration) bool {
+	_, runs := s.engine.SelfReplica(shard)
+	return !runs && s.waker.underWay(shard) == nil || s.Tasks.Uptime()-woken > scheduledFor
 }
 
 // next deals with one shard, and returns false if none has its turn now.
-func (o *Scheduler) next() bool {
-	stamp, err := o.engine.Clock.Wall()
-	if o.engine.Count()+int(o.underWay.Load()) >= o.cfg.MaxRunning/2 || len(o.scheduled) >= maxScheduled {
+func (s *Scheduler) next() bool {
+	stamp, err := s.engine.Clock.Wall()
+	if s.engine.Count()+int(s.underWay.Load()) >= s.cfg.MaxRunning/2 || len(s.scheduled) >= maxScheduled {
 		return false
 	}
 	if now := uint64(stamp); err == nil {
-		if shard, due, ok := o.summaries.Ring(now); ok {
-			_, leaderHost, _, _ := o.roster.Leader(shard)
-			if leaderHost != o.HostID && now < due+followerDelayMs {
-				o.summaries.SetAlarm(shard, due+followerDelayMs, due)
-			} else if !o.wake(shard) {
-				o.summaries.SetAlarm(shard, now+followerDelayMs, due)
+		if shard, due, ok := s.summaries.Ring(now); ok {
+			_, leaderHost, _, _ := s.roster.Leader(shard)
+			if leaderHost != s.HostID && now < due+followerDelayMs {
+				s.summaries.SetAlarm(shard, due+followerDelayMs, due)
+			} else if !s.wake(shard) {
+				s.summaries.SetAlarm(shard, now+followerDelayMs, due)
 			}
 			return true
 		}
 	}
-	if len(o.scheduled) >= maxScheduled/2 {
+	if len(s.scheduled) >= maxScheduled/2 {
 		return false
 	}
-	shard, ok := o.summaries.Next(o.last)
-	if o.last = shard; ok && !o.wake(shard) {
-		o.summaries.Postpone(shard)
+	shard, ok := s.summaries.Next(s.last)
+	if s.last = shard; ok && !s.wake(shard) {
+		s.summaries.Postpone(shard)
 		return false
 	}
 	return ok
 }
 
 // wake returns false if the shard has no quorum.
-func (o *Scheduler) wake(shard uint64) bool {
-	p, _, ok := o.summaries.Own(shard)
-	if _, runs := o.engine.SelfReplica(shard); runs || !ok {
+func (s *Scheduler) wake(shard uint64) bool {
+	p, _, ok := s.summaries.Own(shard)
+	if _, runs := s.engine.SelfReplica(shard); runs || !ok {
 		return true
 	}
-	if !o.roster.MayElect(p) {
+	if !s.roster.MayElect(p) {
 		return false
 	}
-	if k, err := o.waker.begin(shard, byHost); err == nil {
-		o.underWay.Add(1)
-		o.scheduled[shard] = o.Tasks.Uptime()
-		o.Tasks.Go(func(context.Context) {
-			end := o.limiter.begin(func() { o.underWay.Add(-1); o.ready.Notify() })
+	if k, err := s.waker.begin(shard, byHost); err == nil {
+		s.underWay.Add(1)
+		s.scheduled[shard] = s.Tasks.Uptime()
+		s.Tasks.Go(func(context.Context) {
+			end := s.limiter.begin(func() { s.underWay.Add(-1); s.ready.Notify() })
 			<-k.done
-			end(o.engine.Count())
+			end(s.engine.Count())
 		})
 	}
 	return true

@@ -46,33 +46,33 @@ func NewSummaries(e *env.Env, eng *engine.Engine, s *storage.Storage, cfg Config
 }
 
 // SetListed records that the reconciler has looked at every replica once, so that all stored summaries are loaded.
-func (n *Summaries) SetListed() { n.listed.Store(true) }
+func (s *Summaries) SetListed() { s.listed.Store(true) }
 
 // Current reports whether all summaries are loaded, and all stops that other hosts have reported are dealt with.
-func (n *Summaries) Current() bool { return n.listed.Load() && !n.hasChanges() }
+func (s *Summaries) Current() bool { return s.listed.Load() && !s.hasChanges() }
 
 // On says whether idle shards stop. At catalog.LevelCold every host knows how to wake them.
-func (n *Summaries) On() bool { return n.OnIn(n.cache.Catalog()) }
+func (s *Summaries) On() bool { return s.OnIn(s.cache.Catalog()) }
 
-func (n *Summaries) OnIn(v *catalog.View) bool {
-	return v.ShardCount() > n.cfg.ColdAbove && v.Reached(catalog.LevelCold) && v.MostLoad() > n.cfg.ColdAbove &&
-		n.engine.RaftLog() != nil
+func (s *Summaries) OnIn(v *catalog.View) bool {
+	return v.ShardCount() > s.cfg.ColdAbove && v.Reached(catalog.LevelCold) && v.MostLoad() > s.cfg.ColdAbove &&
+		s.engine.RaftLog() != nil
 }
 
 // Own returns this host's replica of a queue's shard, if that replica may be started.
-func (n *Summaries) Own(shard uint64) (p catalog.Placement, r catalog.Replica, ok bool) {
-	p, _ = n.cache.Catalog().Placement(shard)
-	r, ok = p.OnHost(n.HostID)
+func (s *Summaries) Own(shard uint64) (p catalog.Placement, r catalog.Replica, ok bool) {
+	p, _ = s.cache.Catalog().Placement(shard)
+	r, ok = p.OnHost(s.HostID)
 	return p, r, ok && p.QueueID != 0 && !p.Deleted && !r.State.Gone()
 }
 
 // Of returns a replica's note, from the disk if need be. The replica may run again meanwhile.
-func (n *Summaries) Of(shard uint64, r catalog.Replica) (cold.Note, bool) {
-	note, known := n.Get(shard)
+func (s *Summaries) Of(shard uint64, r catalog.Replica) (cold.Note, bool) {
+	note, known := s.Get(shard)
 	if !known {
-		if stored, ok := n.stored(shard, r); ok {
-			n.Recall(stored)
-			note, _ = n.Get(shard)
+		if stored, ok := s.stored(shard, r); ok {
+			s.Recall(stored)
+			note, _ = s.Get(shard)
 		}
 	}
 	return note, note.Cold && note.Replica == uint64(r.ID)
@@ -80,10 +80,10 @@ func (n *Summaries) Of(shard uint64, r catalog.Replica) (cold.Note, bool) {
 
 // stored returns the note of an earlier process, if the replica's log and term are still as the note has them. A
 // witness needs no stored note, because it never acts first.
-func (n *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok bool) {
-	log := n.engine.RaftLog()
-	rec := n.journal.Get(datadir.ReplicaKey{Shard: shard, Replica: uint64(r.ID)})
-	if _, runs := n.engine.SelfReplica(shard); runs || !rec.Begun || rec.Lost || rec.Removing || rec.Starts > 0 {
+func (s *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok bool) {
+	log := s.engine.RaftLog()
+	rec := s.journal.Get(datadir.ReplicaKey{Shard: shard, Replica: uint64(r.ID)})
+	if _, runs := s.engine.SelfReplica(shard); runs || !rec.Begun || rec.Lost || rec.Removing || rec.Starts > 0 {
 		return note, false
 	}
 	marks, ok := log.Marks(shard, uint64(r.ID))
@@ -91,24 +91,24 @@ func (n *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok 
 		note.ShardReport = peer.ShardReport{Shard: shard, Replica: uint64(r.ID), Cold: true}
 		return note, ok
 	}
-	b, ok, err := n.store.Note(shard)
+	b, ok, err := s.store.Note(shard)
 	if ok && err == nil {
 		note, err = cold.Decode(shard, b)
 	}
 	if err != nil { // The replica is started, and that meets any damage.
-		n.Log.Debug("a note cannot be read", zap.Uint64("shard", shard), zap.Error(err))
+		s.Log.Debug("a note cannot be read", zap.Uint64("shard", shard), zap.Error(err))
 	}
 	return note, note.Cold && max(marks.Last, marks.SnapshotIndex) == note.LastIndex &&
 		log.Term(shard, uint64(r.ID)) == note.Term
 }
 
 // ForRoster is roster.Options.Cold.
-func (n *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
-	if !n.On() {
+func (s *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
+	if !s.On() {
 		return own, false
 	}
-	if _, r, ok := n.Own(shard); ok {
-		if note, ok := n.Of(shard, r); ok {
+	if _, r, ok := s.Own(shard); ok {
+		if note, ok := s.Of(shard, r); ok {
 			own = note.ShardReport
 		}
 	}
@@ -116,48 +116,48 @@ func (n *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
 }
 
 // Page implements peer.Cold. More follows while the stored notes are not all read.
-func (n *Summaries) Page(after uint64, limit int) (changes []peer.ShardReport, to uint64, more bool) {
-	listed := n.listed.Load()
-	changes, to, more = n.Table.Page(after, limit)
+func (s *Summaries) Page(after uint64, limit int) (changes []peer.ShardReport, to uint64, more bool) {
+	listed := s.listed.Load()
+	changes, to, more = s.Table.Page(after, limit)
 	return changes, to, more || !listed
 }
 
 // Changed implements peer.Cold.
-func (n *Summaries) Changed(shards []uint64) {
-	n.mu.Lock()
-	n.changed = append(n.changed, shards...)
-	n.mu.Unlock()
-	n.Changes.Notify()
-	if n.cfg.OnColdReport != nil {
-		n.cfg.OnColdReport(shards)
+func (s *Summaries) Changed(shards []uint64) {
+	s.mu.Lock()
+	s.changed = append(s.changed, shards...)
+	s.mu.Unlock()
+	s.Changes.Notify()
+	if s.cfg.OnColdReport != nil {
+		s.cfg.OnColdReport(shards)
 	}
 }
 
 // EachChanged visits the shards of the news. They count as news until all are visited.
-func (n *Summaries) EachChanged(visit func(shard uint64)) {
-	n.mu.Lock()
-	shards := n.changed
-	n.mu.Unlock()
+func (s *Summaries) EachChanged(visit func(shard uint64)) {
+	s.mu.Lock()
+	shards := s.changed
+	s.mu.Unlock()
 	for _, shard := range shards {
 		visit(shard)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.changed = slices.Clone(n.changed[len(shards):])
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changed = slices.Clone(s.changed[len(shards):])
 }
 
-func (n *Summaries) hasChanges() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.changed) > 0
+func (s *Summaries) hasChanges() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.changed) > 0
 }
 
 // LastEntry implements peer.Cold. Only a replica that has all that it ever acknowledged answers.
-func (n *Summaries) LastEntry(shard, replica uint64) (index, term uint64, err error) {
-	log := n.engine.RaftLog()
-	p, _ := n.cache.Catalog().Placement(shard)
-	r, placed := p.OnHost(n.HostID)
-	rec := n.journal.Get(datadir.ReplicaKey{Shard: shard, Replica: replica})
+func (s *Summaries) LastEntry(shard, replica uint64) (index, term uint64, err error) {
+	log := s.engine.RaftLog()
+	p, _ := s.cache.Catalog().Placement(shard)
+	r, placed := p.OnHost(s.HostID)
+	rec := s.journal.Get(datadir.ReplicaKey{Shard: shard, Replica: replica})
 	forgot := placed && (uint64(r.ID) != replica || r.State != catalog.ReplicaPlanned && rec.Nonce != r.Nonce)
 	if log == nil || rec.Lost || rec.Removing || forgot {
 		return 0, 0, code.New(code.NotReplica, "this host has no log of replica %d of shard %d", replica, shard)

@@ -88,20 +88,20 @@ func NewCrashDetector(e *env.Env, o Options) *CrashDetector {
 }
 
 // Counts returns how many hosts were found crashed, and how many elections were started for their shards.
-func (e *CrashDetector) Counts() (crashes, elections uint64) {
-	return e.crashes.Load(), e.elections.Load()
+func (d *CrashDetector) Counts() (crashes, elections uint64) {
+	return d.crashes.Load(), d.elections.Load()
 }
 
 // OnConnectionLost makes a host be looked at. It does not block: one too many is left to the election timeout.
-func (e *CrashDetector) OnConnectionLost(hostID uint64) {
+func (d *CrashDetector) OnConnectionLost(hostID uint64) {
 	select {
-	case e.lostHosts <- hostID:
+	case d.lostHosts <- hostID:
 	default:
 	}
 }
 
 // Run looks at hosts that are lost until ctx ends: at each one at a time, and not again within e.again.
-func (e *CrashDetector) Run(ctx context.Context) {
+func (d *CrashDetector) Run(ctx context.Context) {
 	var looks sync.WaitGroup
 	defer looks.Wait()
 	next := map[uint64]time.Time{}
@@ -113,14 +113,14 @@ func (e *CrashDetector) Run(ctx context.Context) {
 			return
 		case hostID := <-done:
 			delete(busy, hostID)
-		case hostID := <-e.lostHosts:
+		case hostID := <-d.lostHosts:
 			if busy[hostID] || time.Now().Before(next[hostID]) {
 				continue
 			}
-			busy[hostID], next[hostID] = true, time.Now().Add(e.probeInterval)
+			busy[hostID], next[hostID] = true, time.Now().Add(d.probeInterval)
 			looks.Go(func() {
-				e.probe(ctx, hostID)
-				e.probes.Add(1)
+				d.probe(ctx, hostID)
+				d.probes.Add(1)
 				select {
 				case done <- hostID:
 				case <-ctx.Done():
@@ -131,27 +131,27 @@ func (e *CrashDetector) Run(ctx context.Context) {
 }
 
 // probe asks a lost host's ports, and the other hosts, until nothing more is to be done or hoped for.
-func (e *CrashDetector) probe(ctx context.Context, hostID uint64) {
+func (d *CrashDetector) probe(ctx context.Context, hostID uint64) {
 	var agree map[uint64]bool // the hosts that have lost it too; nil: it has not ended, as far as is known
 	var begun map[uint64]bool // shards
 	var elections sync.WaitGroup
 	defer elections.Wait()
 	for range probeTries {
-		if !e.conns.Lost(hostID) {
+		if !d.conns.Lost(hostID) {
 			return
 		}
-		if agree == nil && e.refusesAll(ctx, hostID) {
-			if !e.conns.Ended(hostID) {
+		if agree == nil && d.refusesAll(ctx, hostID) {
+			if !d.conns.Ended(hostID) {
 				return
 			}
-			e.noteCrash(hostID)
-			agree, begun = map[uint64]bool{e.HostID: true}, map[uint64]bool{}
+			d.noteCrash(hostID)
+			agree, begun = map[uint64]bool{d.HostID: true}, map[uint64]bool{}
 		}
 		if agree != nil {
-			e.ask(ctx, hostID, agree)
-			shards := e.candidates(hostID, agree, begun)
-			elections.Go(func() { e.elect(ctx, hostID, shards) })
-			if len(agree) == len(e.others(hostID))+1 {
+			d.ask(ctx, hostID, agree)
+			shards := d.candidates(hostID, agree, begun)
+			elections.Go(func() { d.elect(ctx, hostID, shards) })
+			if len(agree) == len(d.others(hostID))+1 {
 				return
 			}
 		}
@@ -160,19 +160,19 @@ func (e *CrashDetector) probe(ctx context.Context, hostID uint64) {
 }
 
 // noteCrash says that a host has ended, to the log and to who waits for it.
-func (e *CrashDetector) noteCrash(hostID uint64) {
-	e.crashes.Add(1)
-	e.Log.Info("host has ended: its ports refuse connections", zap.Uint64("peer", hostID))
-	e.tracker.OnDisconnect(hostID)
-	if e.onEnded != nil {
-		e.onEnded(hostID)
+func (d *CrashDetector) noteCrash(hostID uint64) {
+	d.crashes.Add(1)
+	d.Log.Info("host has ended: its ports refuse connections", zap.Uint64("peer", hostID))
+	d.tracker.OnDisconnect(hostID)
+	if d.onEnded != nil {
+		d.onEnded(hostID)
 	}
 }
 
 // refusesAll says whether both ports of a host refuse connections.
-func (e *CrashDetector) refusesAll(ctx context.Context, hostID uint64) bool {
-	raft, peer, ok := e.roster.Book().Addresses(hostID)
-	return ok && e.refuses(ctx, raft) && e.refuses(ctx, peer)
+func (d *CrashDetector) refusesAll(ctx context.Context, hostID uint64) bool {
+	raft, peer, ok := d.roster.Book().Addresses(hostID)
+	return ok && d.refuses(ctx, raft) && d.refuses(ctx, peer)
 }
 
 // refusesConnections says whether the operating system at an address is there, and nothing listens. That nothing answers is not a refusal.
@@ -186,20 +186,20 @@ func refusesConnections(ctx context.Context, address string) bool {
 }
 
 // others are the hosts of the fleet but this one and another.
-func (e *CrashDetector) others(but uint64) []uint64 {
-	return slices.DeleteFunc(e.roster.Others(), func(id uint64) bool { return id == but })
+func (d *CrashDetector) others(but uint64) []uint64 {
+	return slices.DeleteFunc(d.roster.Others(), func(id uint64) bool { return id == but })
 }
 
 // ask asks the hosts that do not agree yet, all at once.
-func (e *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64]bool) {
+func (d *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64]bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	asked := slices.DeleteFunc(e.others(hostID), func(other uint64) bool { return agree[other] || !e.conns.Answers(other) })
+	asked := slices.DeleteFunc(d.others(hostID), func(other uint64) bool { return agree[other] || !d.conns.Answers(other) })
 	var mu sync.Mutex // of agree, from here on
 	var calls sync.WaitGroup
 	for _, other := range asked {
 		calls.Go(func() {
-			if e.conns.AskLost(ctx, other, hostID) {
+			if d.conns.AskLost(ctx, other, hostID) {
 				mu.Lock()
 				agree[other] = true
 				mu.Unlock()
@@ -211,18 +211,18 @@ func (e *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64
 
 // candidates lists the shards that a host led, that this one may lead, and that have a quorum without it among the hosts that agree; those in
 // begun are left out, and the others added to it.
-func (e *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) []candidate {
+func (d *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) []candidate {
 	var out []candidate
-	for run := range e.engine.Replicas() {
+	for run := range d.engine.Replicas() {
 		if run.Witness || begun[run.Shard] {
 			continue
 		}
-		leader, term := e.engine.OwnLeader(run.Shard)
-		p, ok := e.roster.Placement(run.Shard)
+		leader, term := d.engine.OwnLeader(run.Shard)
+		p, ok := d.roster.Placement(run.Shard)
 		if r, led := p.Replica(leader); !ok || !led || r.HostID != hostID {
 			continue
 		}
-		s := candidate{shard: run.Shard, run: run, oldLeader: leader, term: term, standings: e.standings.Of(run.Shard)}
+		s := candidate{shard: run.Shard, run: run, oldLeader: leader, term: term, standings: d.standings.Of(run.Shard)}
 		if s.setRank(p, agree) {
 			begun[run.Shard] = true
 			out = append(out, s)
@@ -233,18 +233,18 @@ func (e *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) 
 }
 
 // elect begins elections of shards whose leader has ended, until each has a leader.
-func (e *CrashDetector) elect(ctx context.Context, hostID uint64, shards []candidate) {
+func (d *CrashDetector) elect(ctx context.Context, hostID uint64, shards []candidate) {
 	began := time.Now()
 	for _, try := range planElections(shards, rand.Float64) {
 		task.Pause(ctx, try.at-time.Since(began))
 		if ctx.Err() != nil {
 			return
 		}
-		leader, term := e.engine.OwnLeader(try.shard)
+		leader, term := d.engine.OwnLeader(try.shard)
 		if leader != 0 && (leader != try.oldLeader || term != try.term) {
 			continue // it has another one
 		}
-		e.elections.Add(1)
-		campaign(e.engine, try.candidate, term)
+		d.elections.Add(1)
+		campaign(d.engine, try.candidate, term)
 	}
 }

@@ -43,31 +43,31 @@ func NewFirstElection(e *env.Env, o Options) *FirstElection {
 // Begin begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
 // need not wait for an election timeout. By the message of a handover, as for a leader that has ended (DESIGN.md#new-shards); it counts only in
 // the term before the first election. Without byTurn the replica that a call has woken begins (waking.go).
-func (e *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn bool) {
+func (f *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn bool) {
 	if p.QueueID == 0 || run.Witness {
 		return
 	}
-	down := e.roster.DownHosts()
-	turns := e.roster.Catalog().Turns(p.Shard, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
+	down := f.roster.DownHosts()
+	turns := f.roster.Catalog().Turns(p.Shard, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
 	turns = slices.DeleteFunc(turns, func(r catalog.Replica) bool { return slices.Contains(down, r.HostID) })
 	if len(turns) > 1 {
-		e.tracker.Expect(p.Shard, len(turns)-1)
+		f.tracker.Expect(p.Shard, len(turns)-1)
 	}
 	first, other := firstLeader(turns)
 	if first != run.ID || !byTurn {
 		return
 	}
-	e.Tasks.Go(func(ctx context.Context) {
+	f.Tasks.Go(func(ctx context.Context) {
 		began := time.Now()
 		for _, at := range firstElectionTries {
 			task.Pause(ctx, at-time.Since(began))
-			if leader, _ := e.engine.OwnLeader(p.Shard); leader != 0 || ctx.Err() != nil {
+			if leader, _ := f.engine.OwnLeader(p.Shard); leader != 0 || ctx.Err() != nil {
 				return
 			}
-			if _, err := e.engine.Clock.Wall(); err != nil {
+			if _, err := f.engine.Clock.Wall(); err != nil {
 				return // nothing is published where the clock is refused
 			}
-			campaign(e.engine, candidate{shard: p.Shard, run: run, oldLeader: other}, engine.BootstrapTerm)
+			campaign(f.engine, candidate{shard: p.Shard, run: run, oldLeader: other}, engine.BootstrapTerm)
 		}
 	})
 }

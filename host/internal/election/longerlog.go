@@ -22,31 +22,31 @@ type voteRequests struct {
 var ballots = engine.NewSlot[voteRequests]()
 
 // received takes a request, and the replica's own last entry.
-func (b *voteRequests) received(m *raftpb.Message, index, term uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (v *voteRequests) received(m *raftpb.Message, index, term uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	shorter := m.LogTerm < term || m.LogTerm == term && m.LogIndex < index
 	switch {
-	case m.Term < b.term:
+	case m.Term < v.term:
 	case !shorter:
-		b.term, b.shorter = m.Term, 0
-	case m.Term > b.term:
-		b.term, b.shorter = m.Term, m.From
+		v.term, v.shorter = m.Term, 0
+	case m.Term > v.term:
+		v.term, v.shorter = m.Term, m.From
 	}
 }
 
 // refused takes the replica's refusal, and reports whether the log was the reason. The engine does not answer a
 // request of a later term while it hears its leader, so both replicas have then lost that leader.
-func (b *voteRequests) refused(m *raftpb.Message) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (v *voteRequests) refused(m *raftpb.Message) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	// A vote has moved the replica to the candidate's term, and a pre-vote names the term to come.
-	current := m.Type == raftpb.RequestVoteResp && m.Term == b.term ||
-		m.Type == raftpb.RequestPreVoteResp && m.Term < b.term
-	if !current || b.shorter != m.To {
+	current := m.Type == raftpb.RequestVoteResp && m.Term == v.term ||
+		m.Type == raftpb.RequestPreVoteResp && m.Term < v.term
+	if !current || v.shorter != m.To {
 		return false
 	}
-	b.shorter = 0
+	v.shorter = 0
 	return true
 }
 

@@ -25,7 +25,7 @@ type candidate struct {
 
 // setRank finds the rank of this host's replica: which goes first differs from shard to shard, so that one host does not get all of them. It
 // returns false if there is no quorum, or the replica may not lead.
-func (s *candidate) setRank(p catalog.Placement, agree map[uint64]bool) bool {
+func (c *candidate) setRank(p catalog.Placement, agree map[uint64]bool) bool {
 	voters, with := 0, 0
 	var may []queue.ReplicaID
 	for _, r := range p.Replicas {
@@ -33,21 +33,21 @@ func (s *candidate) setRank(p catalog.Placement, agree map[uint64]bool) bool {
 			continue
 		}
 		voters++
-		if !agree[r.HostID] || r.ID == s.oldLeader {
+		if !agree[r.HostID] || r.ID == c.oldLeader {
 			continue
 		}
 		with++
-		if r.Birth != catalog.BirthWitness && !s.standings.Of(r.ID).Quarantined {
+		if r.Birth != catalog.BirthWitness && !c.standings.Of(r.ID).Quarantined {
 			may = append(may, r.ID)
 		}
 	}
 	slices.Sort(may)
-	own := slices.Index(may, s.run.ID)
+	own := slices.Index(may, c.run.ID)
 	if own < 0 || with <= voters/2 {
 		return false
 	}
-	s.ranks = len(may)
-	s.rank = (own + int(s.shard%uint64(s.ranks))) % s.ranks
+	c.ranks = len(may)
+	c.rank = (own + int(c.shard%uint64(c.ranks))) % c.ranks
 	return true
 }
 

@@ -48,44 +48,44 @@ const (
 )
 
 // Transfer implements RaftHost.TransferLeader.
-func (o *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.ReplicaID) error {
-	p, _ := o.roster.Placement(shard)
+func (t *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.ReplicaID) error {
+	p, _ := t.roster.Placement(shard)
 	if r, ok := p.Replica(to); ok && r.Birth == catalog.BirthWitness {
 		return code.New(code.InvalidArgument, "replica %d of shard %d is a witness: leadership goes only to a full "+
 			"replica", to, shard)
 	}
-	if o.standings.Withholds(shard, to) {
+	if t.standings.Withholds(shard, to) {
 		return code.New(code.InvalidArgument, "replica %d of shard %d is quarantined, disputed or unproven, "+
 			"and must not lead", to, shard)
 	}
 	for {
-		changed := o.engine.LeaderChanged()
-		if leader, _ := o.engine.OwnLeader(shard); leader == to {
+		changed := t.engine.LeaderChanged()
+		if leader, _ := t.engine.OwnLeader(shard); leader == to {
 			return nil
 		}
-		if err := o.engine.RequestTransfer(shard, to); err != nil {
+		if err := t.engine.RequestTransfer(shard, to); err != nil {
 			return err
 		}
-		if err := o.Tasks.Await(ctx, changed); err != nil {
+		if err := t.Tasks.Await(ctx, changed); err != nil {
 			return err
 		}
 	}
 }
 
 // Drain implements RaftHost.Drain.
-func (o *LeaderTransfer) Drain(ctx context.Context) (led int) {
+func (t *LeaderTransfer) Drain(ctx context.Context) (led int) {
 	var failed atomic.Int64
 	var tasks sync.WaitGroup
 	slots := make(chan struct{}, drainsAtOnce)
-	for run := range o.engine.Replicas() {
-		leader, _ := o.engine.OwnLeader(run.Shard)
+	for run := range t.engine.Replicas() {
+		leader, _ := t.engine.OwnLeader(run.Shard)
 		if leader != run.ID || run.Witness {
 			continue
 		}
 		slots <- struct{}{}
 		tasks.Go(func() {
 			defer func() { <-slots }()
-			if to := o.Successor(run); to == 0 || o.PauseAndTransfer(ctx, run, to, TransferAttempts) != nil {
+			if to := t.Successor(run); to == 0 || t.PauseAndTransfer(ctx, run, to, TransferAttempts) != nil {
 				failed.Add(1)
 			}
 		})
@@ -95,31 +95,31 @@ func (o *LeaderTransfer) Drain(ctx context.Context) (led int) {
 }
 
 // HandOver implements RaftHost.HandOver.
-func (o *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
-	run, err := o.engine.FullReplica(shard)
+func (t *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
+	run, err := t.engine.FullReplica(shard)
 	if err != nil {
 		return err
 	}
-	if leader, _ := o.engine.OwnLeader(shard); leader != run.ID {
+	if leader, _ := t.engine.OwnLeader(shard); leader != run.ID {
 		return code.New(code.StaleLeader, "this host does not lead shard %d", shard)
 	}
-	return o.PauseAndTransfer(ctx, run, to, 1)
+	return t.PauseAndTransfer(ctx, run, to, 1)
 }
 
 // PauseAndTransfer transfers a shard's lead while no proposal is on its way. The engine's transfer is one message, which a
 // replica ignores while it has committed entries to apply: under load, nearly always. The old leader would then refuse
 // every proposal for an election timeout, and lead on.
-func (o *LeaderTransfer) PauseAndTransfer(ctx context.Context, run *engine.Replica, to queue.ReplicaID, attempts int) error {
-	if o.onHandOver != nil {
-		defer o.onHandOver(ctx, run.Shard)()
+func (t *LeaderTransfer) PauseAndTransfer(ctx context.Context, run *engine.Replica, to queue.ReplicaID, attempts int) error {
+	if t.onHandOver != nil {
+		defer t.onHandOver(ctx, run.Shard)()
 	}
-	defer o.engine.BlockProposals(run.Shard)()
-	o.engine.OnUse(run)
-	o.awaitApplied(ctx, run)
+	defer t.engine.BlockProposals(run.Shard)()
+	t.engine.OnUse(run)
+	t.awaitApplied(ctx, run)
 	var err error
 	for range attempts {
-		attempt, cancel := context.WithTimeout(ctx, time.Duration(o.ElectionTicks+4)*o.RTT)
-		err = o.Transfer(attempt, run.Shard, to)
+		attempt, cancel := context.WithTimeout(ctx, time.Duration(t.ElectionTicks+4)*t.RTT)
+		err = t.Transfer(attempt, run.Shard, to)
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			break
@@ -130,28 +130,28 @@ func (o *LeaderTransfer) PauseAndTransfer(ctx context.Context, run *engine.Repli
 
 // awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to learn
 // the commit index and apply the entries.
-func (o *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
+func (t *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	for run.Shard != catalog.ShardID && ctx.Err() == nil && !run.AppliedAll() {
 		task.Pause(ctx, 5*time.Millisecond)
 	}
-	task.Pause(ctx, 2*time.Duration(o.HeartbeatTicks)*o.RTT)
+	task.Pause(ctx, 2*time.Duration(t.HeartbeatTicks)*t.RTT)
 }
 
 // Successor returns the other full replica with the longest log that could lead now; 0 if there is none.
-func (o *LeaderTransfer) Successor(run *engine.Replica) (to queue.ReplicaID) {
-	p, _ := o.roster.Placement(run.Shard)
+func (t *LeaderTransfer) Successor(run *engine.Replica) (to queue.ReplicaID) {
+	p, _ := t.roster.Placement(run.Shard)
 	var most uint64
 	for _, r := range p.Replicas {
 		if r.ID == run.ID || r.Birth == catalog.BirthWitness || r.State != catalog.ReplicaStarted || !r.Votes() {
 			continue
 		}
-		if !o.standings.Stays(run.Shard, r.ID) || o.standings.Withholds(run.Shard, r.ID) {
+		if !t.standings.Stays(run.Shard, r.ID) || t.standings.Withholds(run.Shard, r.ID) {
 			continue
 		}
-		report, ok := o.peers.Reported(r.HostID, run.Shard)
-		if ok && o.roster.Reachable(r.HostID) && o.peers.Answers(r.HostID) && (to == 0 || report.LastIndex > most) {
+		report, ok := t.peers.Reported(r.HostID, run.Shard)
+		if ok && t.roster.Reachable(r.HostID) && t.peers.Answers(r.HostID) && (to == 0 || report.LastIndex > most) {
 			to, most = r.ID, report.LastIndex
 		}
 	}
@@ -160,28 +160,28 @@ func (o *LeaderTransfer) Successor(run *engine.Replica) (to queue.ReplicaID) {
 
 // TakeFromUnreachable takes the lead from hosts whose peer port this host cannot reach. Such a leader gets no forwarded
 // call and no report of a copy. It cannot hand over by itself, because it does not hear who could lead.
-func (o *LeaderTransfer) TakeFromUnreachable() {
-	if v := o.roster.Verdict(); len(v.Cut) == 0 || v.Of(o.HostID).State == health.CutOff {
+func (t *LeaderTransfer) TakeFromUnreachable() {
+	if v := t.roster.Verdict(); len(v.Cut) == 0 || v.Of(t.HostID).State == health.CutOff {
 		return
 	}
-	for run := range o.engine.Replicas() {
-		leader, _ := o.engine.OwnLeader(run.Shard)
-		leaderHost, _ := o.roster.HostOf(run.Shard, leader)
+	for run := range t.engine.Replicas() {
+		leader, _ := t.engine.OwnLeader(run.Shard)
+		leaderHost, _ := t.roster.HostOf(run.Shard, leader)
 		// If neither host hears the other one and neither is to blame, they would take the lead from each other.
-		c := o.roster.Condition(leaderHost)
-		if o.roster.PeerCut(leaderHost) && (c.Heard || c.State == health.CutOff) && o.canTakeLead(run, leaderHost) {
-			if err := o.engine.RequestTransfer(run.Shard, run.ID); err != nil {
-				o.Log.Debug("the leadership transfer is not requested", zap.Uint64("shard", run.Shard), zap.Error(err))
+		c := t.roster.Condition(leaderHost)
+		if t.roster.PeerCut(leaderHost) && (c.Heard || c.State == health.CutOff) && t.canTakeLead(run, leaderHost) {
+			if err := t.engine.RequestTransfer(run.Shard, run.ID); err != nil {
+				t.Log.Debug("the leadership transfer is not requested", zap.Uint64("shard", run.Shard), zap.Error(err))
 			}
 		}
 	}
 }
 
 // canTakeLead says whether this host's replica could lead at once. The leader takes no proposal during the attempt.
-func (o *LeaderTransfer) canTakeLead(run *engine.Replica, leaderHost uint64) bool {
-	p, _ := o.roster.Placement(run.Shard)
+func (t *LeaderTransfer) canTakeLead(run *engine.Replica, leaderHost uint64) bool {
+	p, _ := t.roster.Placement(run.Shard)
 	r, _ := p.Replica(run.ID)
-	report, _ := o.peers.Reported(leaderHost, run.Shard) // There is none if either replica has started since the cut.
-	return r.Birth != catalog.BirthWitness && r.Votes() && o.standings.Stays(run.Shard, run.ID) &&
-		!o.standings.Withholds(run.Shard, run.ID) && o.engine.Durable(run.Shard)+moves.MaxLag >= report.LastIndex
+	report, _ := t.peers.Reported(leaderHost, run.Shard) // There is none if either replica has started since the cut.
+	return r.Birth != catalog.BirthWitness && r.Votes() && t.standings.Stays(run.Shard, run.ID) &&
+		!t.standings.Withholds(run.Shard, run.ID) && t.engine.Durable(run.Shard)+moves.MaxLag >= report.LastIndex
 }

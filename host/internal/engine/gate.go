@@ -48,28 +48,28 @@ type proposalBlocks struct {
 }
 
 // block keeps proposals to a shard out, until free. Those that were let in are in the engine when it returns.
-func (s *proposalBlocks) block(shard uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.shards == nil {
-		s.shards = make(map[uint64]int)
+func (b *proposalBlocks) block(shard uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.shards == nil {
+		b.shards = make(map[uint64]int)
 	}
-	s.shards[shard]++
+	b.shards[shard]++
 }
 
-func (s *proposalBlocks) unblock(shard uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.shards[shard]--; s.shards[shard] == 0 {
-		delete(s.shards, shard)
+func (b *proposalBlocks) unblock(shard uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.shards[shard]--; b.shards[shard] == 0 {
+		delete(b.shards, shard)
 	}
 }
 
 // propose calls f, which must not wait for anything, unless the shard is held.
-func (s *proposalBlocks) propose(shard uint64, f func()) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.shards[shard] != 0 {
+func (b *proposalBlocks) propose(shard uint64, f func()) bool {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	if b.shards[shard] != 0 {
 		return false
 	}
 	f()

@@ -31,25 +31,25 @@ func newLeaderCache() *leaderCache {
 	return &leaderCache{shards: make(map[uint64]leadership), changed: task.NewBroadcast()}
 }
 
-func (b *leaderCache) set(shard uint64, l leadership) {
-	b.mu.Lock()
-	b.shards[shard] = l
-	b.mu.Unlock()
-	b.changed.Signal()
+func (c *leaderCache) set(shard uint64, l leadership) {
+	c.mu.Lock()
+	c.shards[shard] = l
+	c.mu.Unlock()
+	c.changed.Signal()
 }
 
 // get returns who leads a shard; replica 0: that is not known.
-func (b *leaderCache) get(shard uint64) leadership {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.shards[shard]
+func (c *leaderCache) get(shard uint64) leadership {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.shards[shard]
 }
 
-func (b *leaderCache) forget(shard uint64) {
-	b.mu.Lock()
-	delete(b.shards, shard)
-	b.mu.Unlock()
-	b.changed.Signal()
+func (c *leaderCache) forget(shard uint64) {
+	c.mu.Lock()
+	delete(c.shards, shard)
+	c.mu.Unlock()
+	c.changed.Signal()
 }
 
 // OwnLeader returns the leader that this host's replica knows. The engine's event names a new leader before GetLeaderID

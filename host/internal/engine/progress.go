@@ -41,40 +41,40 @@ func newProgress(workers uint64, now func() time.Duration) *progress {
 }
 
 // count takes the start (1) or the stop (-1) of a shard's replica.
-func (s *progress) count(shard uint64, change int64) {
-	w := &s.workers[shard%uint64(len(s.workers))]
+func (p *progress) count(shard uint64, change int64) {
+	w := &p.workers[shard%uint64(len(p.workers))]
 	if w.replicas.Load() == 0 {
-		w.last.Store(int64(s.now()))
+		w.last.Store(int64(p.now()))
 	}
 	w.replicas.Add(change)
 }
 
 // update takes the beginning or the end of an apply.
-func (s *progress) update(shard uint64, begins bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (p *progress) update(shard uint64, begins bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if begins {
-		s.applying[shard] = s.now()
+		p.applying[shard] = p.now()
 	} else {
-		delete(s.applying, shard)
+		delete(p.applying, shard)
 	}
 }
 
 // waits returns the age of the oldest save under way, and how long the engine has stood still. Nothing before from
 // counts.
-func (s *progress) waits(from time.Duration) (disk, engine time.Duration) {
-	now := s.now()
-	for i := range s.workers {
-		w := &s.workers[i]
+func (p *progress) waits(from time.Duration) (disk, engine time.Duration) {
+	now := p.now()
+	for i := range p.workers {
+		w := &p.workers[i]
 		if began := time.Duration(w.saving.Load()); began != 0 {
 			disk = max(disk, now-max(began, from))
 		} else if w.replicas.Load() > 0 {
 			engine = max(engine, now-max(time.Duration(w.last.Load()), from))
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, began := range s.applying {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, began := range p.applying {
 		engine = max(engine, now-max(began, from)-applyAllowance)
 	}
 	return disk, engine

@@ -26,42 +26,42 @@ func isDamage(err error) bool {
 }
 
 // noteDamage notes that a replica of this host is damaged.
-func (t *Failures) noteDamage(shard uint64, id queue.ReplicaID, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.damages[shard] == id {
+func (f *Failures) noteDamage(shard uint64, id queue.ReplicaID, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.damages[shard] == id {
 		return
 	}
-	t.damages[shard] = id
-	t.wakeCatchUp.Notify()
-	t.Log.Error("a replica is damaged on this host's disk", event.Is("replica-damaged"), zap.Uint64("shard", shard),
+	f.damages[shard] = id
+	f.wakeCatchUp.Notify()
+	f.Log.Error("a replica is damaged on this host's disk", event.Is("replica-damaged"), zap.Uint64("shard", shard),
 		zap.Uint64("replica", uint64(id)), zap.Error(err))
 }
 
 // ReadFailed implements RaftHost.ReadFailed.
-func (t *Failures) ReadFailed(shard uint64, err error) {
-	if id, ok := t.engine.SelfReplica(shard); ok && isDamage(err) {
-		t.noteDamage(shard, id, err)
+func (f *Failures) ReadFailed(shard uint64, err error) {
+	if id, ok := f.engine.SelfReplica(shard); ok && isDamage(err) {
+		f.noteDamage(shard, id, err)
 	}
 }
 
 // ScrubOnFault finds the replicas behind the damage that a compaction or any read meets, until ctx ends.
-func (t *Failures) ScrubOnFault(ctx context.Context) {
-	for t.store != nil {
+func (f *Failures) ScrubOnFault(ctx context.Context) {
+	for f.store != nil {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.storeFaults:
-			t.store.ScrubDamaged(ctx, t.ReadFailed)
+		case <-f.storeFaults:
+			f.store.ScrubDamaged(ctx, f.ReadFailed)
 		}
 	}
 }
 
-func (t *Failures) Damaged() []peer.DamagedReplica {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (f *Failures) Damaged() []peer.DamagedReplica {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	var out []peer.DamagedReplica
-	for shard, id := range t.damages {
+	for shard, id := range f.damages {
 		out = append(out, peer.DamagedReplica{Shard: shard, Replica: uint64(id)})
 	}
 	slices.SortFunc(out, func(a, b peer.DamagedReplica) int { return int(a.Shard) - int(b.Shard) })
@@ -69,6 +69,6 @@ func (t *Failures) Damaged() []peer.DamagedReplica {
 }
 
 // IsDamaged reports whether this host's replica of a shard is damaged.
-func (t *Failures) IsDamaged(shard uint64) bool {
-	return slices.ContainsFunc(t.Damaged(), func(d peer.DamagedReplica) bool { return d.Shard == shard })
+func (f *Failures) IsDamaged(shard uint64) bool {
+	return slices.ContainsFunc(f.Damaged(), func(d peer.DamagedReplica) bool { return d.Shard == shard })
 }

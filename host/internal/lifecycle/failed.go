@@ -50,25 +50,25 @@ type failure struct {
 const restartPause = 5 * time.Second
 
 // add is called in an engine's goroutine that waits until the replica is stopped.
-func (t *Failures) add(shard uint64, why *failure) {
+func (f *Failures) add(shard uint64, why *failure) {
 	why.until = time.Now().Add(restartPause)
-	if id, ok := t.engine.SelfReplica(shard); ok && why.damaged {
-		t.noteDamage(shard, id, why.err)
+	if id, ok := f.engine.SelfReplica(shard); ok && why.damaged {
+		f.noteDamage(shard, id, why.err)
 	}
-	t.mu.Lock()
-	t.stopped[shard] = why
-	t.mu.Unlock()
-	t.wake.Notify()
+	f.mu.Lock()
+	f.stopped[shard] = why
+	f.mu.Unlock()
+	f.wake.Notify()
 }
 
 // Poison stops a replica that cannot apply a committed entry. The replica stays stopped until the host starts again.
-func (t *Failures) Poison(shard uint64, err error) { t.add(shard, &failure{err: err, permanent: true}) }
+func (f *Failures) Poison(shard uint64, err error) { f.add(shard, &failure{err: err, permanent: true}) }
 
 // CheckStart returns why a replica must not be started now, nil if it may.
-func (t *Failures) CheckStart(shard uint64) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if why := t.stopped[shard]; why != nil && (why.permanent || time.Now().Before(why.until) || why.lasts != nil && why.lasts()) {
+func (f *Failures) CheckStart(shard uint64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if why := f.stopped[shard]; why != nil && (why.permanent || time.Now().Before(why.until) || why.lasts != nil && why.lasts()) {
 		return fmt.Errorf("the replica was stopped: %w", why.err)
 	} else if why != nil {
 		why.lasts = nil
@@ -77,24 +77,24 @@ func (t *Failures) CheckStart(shard uint64) error {
 }
 
 // Run stops the replicas that wait for it.
-func (t *Failures) Run(ctx context.Context) {
+func (f *Failures) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.wake:
+		case <-f.wake:
 		}
-		for shard, why := range t.unhandled() {
-			t.stopOne(shard, why)
+		for shard, why := range f.unhandled() {
+			f.stopOne(shard, why)
 		}
 	}
 }
 
-func (t *Failures) unhandled() map[uint64]*failure {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (f *Failures) unhandled() map[uint64]*failure {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	found := make(map[uint64]*failure)
-	for shard, why := range t.stopped {
+	for shard, why := range f.stopped {
 		if !why.handled {
 			why.handled = true
 			found[shard] = why
@@ -104,32 +104,32 @@ func (t *Failures) unhandled() map[uint64]*failure {
 }
 
 // stopOne stops a stuck replica. The engine is told first, without the lock of starts: a start may be what is stuck.
-func (t *Failures) stopOne(shard uint64, why *failure) {
+func (f *Failures) stopOne(shard uint64, why *failure) {
 	fields := []zap.Field{event.Is("replica-stuck"), zap.Uint64("shard", shard), zap.Error(why.err), zap.String("evidence", why.evidence)}
 	switch {
 	case why.damaged:
-		t.Log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host "+
+		f.Log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host "+
 			"starts again", fields...)
 	case why.permanent:
-		t.Log.Error("this replica cannot apply a committed entry: it is stopped until this host starts again, with a "+
+		f.Log.Error("this replica cannot apply a committed entry: it is stopped until this host starts again, with a "+
 			"version that can", fields...)
 	default:
-		t.Log.Error("this replica is stopped, and started again later", fields...)
+		f.Log.Error("this replica is stopped, and started again later", fields...)
 	}
-	t.engine.Interrupt(shard)
+	f.engine.Interrupt(shard)
 	if shard == catalog.ShardID {
-		t.engine.Catalog.Release()
+		f.engine.Catalog.Release()
 	}
-	t.stop(shard)
-	if why.permanent && t.cfg.OnPoisoned != nil {
-		t.cfg.OnPoisoned(shard, why.err)
+	f.stop(shard)
+	if why.permanent && f.cfg.OnPoisoned != nil {
+		f.cfg.OnPoisoned(shard, why.err)
 	}
 }
 
 // Forget is called when a replica's data are removed: the next one of the shard begins anew.
-func (t *Failures) Forget(shard uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.damages, shard)
-	delete(t.stopped, shard)
+func (f *Failures) Forget(shard uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.damages, shard)
+	delete(f.stopped, shard)
 }

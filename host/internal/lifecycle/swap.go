@@ -77,49 +77,49 @@ func (r *Runner) Swap(ctx context.Context, s Swap) (stopped time.Duration, err e
 	return stopped, err
 }
 
-func (w *swapper) run(ctx context.Context) (stopped time.Duration, err error) {
-	if err := w.open(); err != nil {
+func (s *swapper) run(ctx context.Context) (stopped time.Duration, err error) {
+	if err := s.open(); err != nil {
 		return 0, err
 	}
-	if !w.Whole {
-		if w.merge, err = w.Stage.PrepareMerge(w.Drop); err != nil {
+	if !s.Whole {
+		if s.merge, err = s.Stage.PrepareMerge(s.Drop); err != nil {
 			return 0, err
 		}
-		defer w.merge.Close()
+		defer s.merge.Close()
 		// The staged keys are written a second time, and a flush without room would end the host.
-		if err := w.runner.disk.Install(w.Key.Shard, uint64(w.merge.Bytes())); err != nil {
+		if err := s.runner.disk.Install(s.Key.Shard, uint64(s.merge.Bytes())); err != nil {
 			return 0, err
 		}
-		defer w.runner.disk.EndInstall(w.Key.Shard)
+		defer s.runner.disk.EndInstall(s.Key.Shard)
 	}
-	w.runner.store.Sync() // leaves little for the flush during the stop
+	s.runner.store.Sync() // leaves little for the flush during the stop
 	// The locks keep the reconcile loop from starting or removing the replica halfway.
-	defer w.runner.beginStart(w.runner.journal.Get(w.Key).Starts > 0)()
-	mu := w.runner.shardLock(w.Key.Shard)
+	defer s.runner.beginStart(s.runner.journal.Get(s.Key).Starts > 0)()
+	mu := s.runner.shardLock(s.Key.Shard)
 	mu.Lock()
 	defer mu.Unlock()
-	if err := errors.Join(ctx.Err(), w.check()); err != nil {
+	if err := errors.Join(ctx.Err(), s.check()); err != nil {
 		return 0, err
 	}
-	defer w.runner.Revisit(w.Key.Shard)
+	defer s.runner.Revisit(s.Key.Shard)
 	began := time.Now()
-	w.runner.stopLocked(w.Key.Shard)
-	err = errors.Join(w.replace(ctx), w.start())
+	s.runner.stopLocked(s.Key.Shard)
+	err = errors.Join(s.replace(ctx), s.start())
 	return time.Since(began), err
 }
 
 // open checks that order, anchor and stage belong together.
-func (w *swapper) open() (err error) {
-	if w.log.Log == nil {
+func (s *swapper) open() (err error) {
+	if s.log.Log == nil {
 		return ErrStockLog
 	}
-	if w.at, err = DecodeAnchor(w.Anchor); err != nil {
+	if s.at, err = DecodeAnchor(s.Anchor); err != nil {
 		return err
 	}
-	if w.at.Shard != w.Key.Shard || w.at.Applied != w.Index {
-		return fmt.Errorf("the anchor is of shard %d at index %d", w.at.Shard, w.at.Applied)
+	if s.at.Shard != s.Key.Shard || s.at.Applied != s.Index {
+		return fmt.Errorf("the anchor is of shard %d at index %d", s.at.Shard, s.at.Applied)
 	}
-	staged, err := w.Stage.ReadSnapshot()
+	staged, err := s.Stage.ReadSnapshot()
 	if err != nil {
 		return err
 	}
@@ -127,13 +127,13 @@ func (w *swapper) open() (err error) {
 	if err != nil {
 		return err
 	}
-	if applied == 0 && !w.Whole {
-		applied = w.Base
+	if applied == 0 && !s.Whole {
+		applied = s.Base
 	}
-	if applied != w.Index {
+	if applied != s.Index {
 		return fmt.Errorf("the staged state is at index %d", applied)
 	}
-	w.shard, err = w.runner.store.Shard(w.Key.Shard)
+	s.shard, err = s.runner.store.Shard(s.Key.Shard)
 	return err
 }
 
@@ -145,16 +145,16 @@ func takeApplied(s *store.Snapshot) (uint64, error) {
 
 // replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
 // new state must not bring it back.
-func (w *swapper) replica() (catalog.Placement, catalog.Replica, error) {
-	p, _ := w.runner.roster.Placement(w.Key.Shard)
-	r, here := p.OnHost(w.runner.HostID)
-	switch rec := w.runner.journal.Get(w.Key); {
-	case w.runner.Tasks.Stopped():
+func (s *swapper) replica() (catalog.Placement, catalog.Replica, error) {
+	p, _ := s.runner.roster.Placement(s.Key.Shard)
+	r, here := p.OnHost(s.runner.HostID)
+	switch rec := s.runner.journal.Get(s.Key); {
+	case s.runner.Tasks.Stopped():
 		return p, r, task.ShuttingDown()
-	case rec.Lost || rec.Begun && !rec.Removing && !w.runner.engine.HasData(w.Key):
+	case rec.Lost || rec.Begun && !rec.Removing && !s.runner.engine.HasData(s.Key):
 		return p, r, ErrLost
-	case !here || uint64(r.ID) != w.Key.Replica || p.Deleted || r.State.Gone() || rec.Removing || !rec.Begun:
-		return p, r, engine.NotReplica(w.Key.Shard)
+	case !here || uint64(r.ID) != s.Key.Replica || p.Deleted || r.State.Gone() || rec.Removing || !rec.Begun:
+		return p, r, engine.NotReplica(s.Key.Shard)
 	case rec.Starts >= MaxStarts:
 		return p, r, ErrLeftOut
 	}
@@ -162,87 +162,87 @@ func (w *swapper) replica() (catalog.Placement, catalog.Replica, error) {
 }
 
 // check says why the state does not fit the replica now.
-func (w *swapper) check() error {
-	_, r, err := w.replica()
+func (s *swapper) check() error {
+	_, r, err := s.replica()
 	if err != nil {
 		return err
 	}
-	if !w.at.admits(r) {
+	if !s.at.admits(r) {
 		return fmt.Errorf("the anchor's membership has no place for replica %d", r.ID)
 	}
-	if err := w.Stage.Err(); err != nil {
+	if err := s.Stage.Err(); err != nil {
 		return err
 	}
 	// A record above the state's index does no harm if no command lies between.
-	if record, err := w.log.Log.GetSnapshot(w.Key.Shard, w.Key.Replica); err != nil {
+	if record, err := s.log.Log.GetSnapshot(s.Key.Shard, s.Key.Replica); err != nil {
 		return err
-	} else if record.OnDiskIndex > w.Index {
+	} else if record.OnDiskIndex > s.Index {
 		return fmt.Errorf("%w: its snapshot record needs a state at index %d", ErrStaleFetch, record.OnDiskIndex)
 	}
-	if w.Whole {
+	if s.Whole {
 		return nil
 	}
-	applied, err := takeApplied(w.shard.ReadSnapshot())
-	if err == nil && applied != w.Base {
-		err = fmt.Errorf("%w: it has applied index %d, not %d", ErrStaleFetch, applied, w.Base)
+	applied, err := takeApplied(s.shard.ReadSnapshot())
+	if err == nil && applied != s.Base {
+		err = fmt.Errorf("%w: it has applied index %d, not %d", ErrStaleFetch, applied, s.Base)
 	}
 	return err
 }
 
 // replace changes the store and the log of the stopped replica. The store has no log of its own, so the state is
 // flushed before the record may drop entries.
-func (w *swapper) replace(ctx context.Context) error {
+func (s *swapper) replace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	defer context.AfterFunc(w.runner.Tasks.Context(), cancel)()
+	defer context.AfterFunc(s.runner.Tasks.Context(), cancel)()
 	// The engine closes the state machine when its last worker has let go, so the log rests too.
-	if err := w.runner.store.AwaitUnused(ctx, w.Key.Shard); err != nil {
+	if err := s.runner.store.AwaitUnused(ctx, s.Key.Shard); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrBusy, err)
 	}
-	w.After(SwapStopped)
-	if err := w.check(); err != nil {
+	s.After(SwapStopped)
+	if err := s.check(); err != nil {
 		return err
 	}
-	if _, err := w.log.fit(w.at); err != nil {
+	if _, err := s.log.fit(s.at); err != nil {
 		return err
 	}
-	if err := w.log.saveTerm(w.at); err != nil {
+	if err := s.log.saveTerm(s.at); err != nil {
 		return err
 	}
-	w.After(SwapHasTerm)
-	if err := w.commit(); err != nil {
+	s.After(SwapHasTerm)
+	if err := s.commit(); err != nil {
 		return err
 	}
-	w.After(SwapCommitted)
-	w.shard.Sync()
-	w.After(SwapSynced)
-	if w.Placed != nil {
-		w.Placed()
+	s.After(SwapCommitted)
+	s.shard.Sync()
+	s.After(SwapSynced)
+	if s.Placed != nil {
+		s.Placed()
 	}
-	if err := w.runner.finishSwap(w.Key); err != nil {
+	if err := s.runner.finishSwap(s.Key); err != nil {
 		return err
 	}
-	w.After(SwapRecorded)
+	s.After(SwapRecorded)
 	return nil
 }
 
 // commit writes the state and the mark in one batch.
-func (w *swapper) commit() error {
-	w.Stage.SetMark(w.Anchor)
-	if w.Whole {
-		return w.Stage.Adopt()
+func (s *swapper) commit() error {
+	s.Stage.SetMark(s.Anchor)
+	if s.Whole {
+		return s.Stage.Adopt()
 	}
-	return w.Stage.CommitMerge(w.merge)
+	return s.Stage.CommitMerge(s.merge)
 }
 
 // start starts the replica, unless a trouble keeps it stopped.
-func (w *swapper) start() error {
-	for began := time.Now(); ; task.Pause(w.runner.Tasks.Context(), 5*time.Millisecond) {
-		p, r, err := w.replica()
-		if err != nil || w.runner.failures.CheckStart(w.Key.Shard) != nil {
+func (s *swapper) start() error {
+	for began := time.Now(); ; task.Pause(s.runner.Tasks.Context(), 5*time.Millisecond) {
+		p, r, err := s.replica()
+		if err != nil || s.runner.failures.CheckStart(s.Key.Shard) != nil {
 			return err
 		}
-		if err := w.runner.startLocked(p, r); !errors.Is(err, engine.ErrBusy) || time.Since(began) > time.Second {
+		if err := s.runner.startLocked(p, r); !errors.Is(err, engine.ErrBusy) || time.Since(began) > time.Second {
 			return err
 		}
 	}

@@ -56,48 +56,48 @@ type heartbeat struct {
 }
 
 // SetTransport gives the heartbeats their connections. It must be called before Run.
-func (p *Heartbeats) SetTransport(t raftio.ITransport, deployment uint64) {
-	p.transport, p.deployment = t, deployment
+func (h *Heartbeats) SetTransport(t raftio.ITransport, deployment uint64) {
+	h.transport, h.deployment = t, deployment
 }
 
 // AnnounceStop makes the next heartbeat to a host say that a leader has gone cold, and sends that heartbeat at once.
-func (p *Heartbeats) AnnounceStop(to uint64, leader peer.ShardReport) { p.stops.add(to, leader) }
+func (h *Heartbeats) AnnounceStop(to uint64, leader peer.ShardReport) { h.stops.add(to, leader) }
 
 func IsHostHeartbeat(m *raftpb.Message) bool { return m.Type == raftpb.Ping && m.ShardID == 0 }
 
 // receive reports whether a message from a source is a pulse, and notes it if so.
-func (p *Heartbeats) receive(source string, m *raftpb.Message) bool {
+func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 	if !IsHostHeartbeat(m) {
 		return false
 	}
 	from, err := engine.ParseTarget(source)
-	if err != nil || m.To != p.HostID {
+	if err != nil || m.To != h.HostID {
 		return true
 	}
-	_, _, known := p.roster.Book().Addresses(from)
+	_, _, known := h.roster.Book().Addresses(from)
 	if known && len(m.Entries) > 0 {
-		p.onStops(from, decodeStops(m.Entries))
+		h.onStops(from, decodeStops(m.Entries))
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if known {
-		got := heartbeat{at: time.Now(), sameIdleTime: m.Hint == uint64(p.after.Milliseconds()), sent: m.LogIndex}
-		if now := p.stamp(); m.LogTerm != 0 && m.LogTerm <= now { // A greater one is the echo of an earlier process.
+		got := heartbeat{at: time.Now(), sameIdleTime: m.Hint == uint64(h.after.Milliseconds()), sent: m.LogIndex}
+		if now := h.stamp(); m.LogTerm != 0 && m.LogTerm <= now { // A greater one is the echo of an earlier process.
 			got.roundTrip = time.Duration(now-m.LogTerm) * time.Millisecond
 		}
-		p.last[from] = got
+		h.last[from] = got
 	} else {
-		delete(p.last, from)
+		delete(h.last, from)
 	}
 	return true
 }
 
 // stamp is this host's uptime in ms, and never 0.
-func (p *Heartbeats) stamp() uint64 { return uint64(p.Tasks.Uptime().Milliseconds()) + 1 }
+func (h *Heartbeats) stamp() uint64 { return uint64(h.Tasks.Uptime().Milliseconds()) + 1 }
 
 // echo returns the stamp of a host's last pulse, moved on by the time since its arrival; 0 without a current pulse.
-func (p *Heartbeats) echo(to uint64) uint64 {
-	last, ok := p.current(to)
+func (h *Heartbeats) echo(to uint64) uint64 {
+	last, ok := h.current(to)
 	if !ok || last.sent == 0 {
 		return 0
 	}
@@ -105,13 +105,13 @@ func (p *Heartbeats) echo(to uint64) uint64 {
 }
 
 // LongRoundTrips returns the round trips that are worth a report. An overdue pulse counts, as on a link that loses packets.
-func (p *Heartbeats) LongRoundTrips() (trips map[uint64]time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id, last := range p.last {
+func (h *Heartbeats) LongRoundTrips() (trips map[uint64]time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id, last := range h.last {
 		since := time.Since(last.at)
-		trip := max(last.roundTrip, since-p.ReportInterval)
-		if last.sent == 0 || since >= p.Silence || trip < health.SlowRoundTrip/4 {
+		trip := max(last.roundTrip, since-h.ReportInterval)
+		if last.sent == 0 || since >= h.Silence || trip < health.SlowRoundTrip/4 {
 			continue
 		}
 		if trips == nil {
@@ -122,125 +122,125 @@ func (p *Heartbeats) LongRoundTrips() (trips map[uint64]time.Duration) {
 	return trips
 }
 
-func (p *Heartbeats) setLossy(to uint64, lossy bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if delete(p.lossy, to); lossy {
-		p.lossy[to] = true
+func (h *Heartbeats) setLossy(to uint64, lossy bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if delete(h.lossy, to); lossy {
+		h.lossy[to] = true
 	}
 }
 
 // LossyLinks returns the hosts to which many pulses are lost.
-func (p *Heartbeats) LossyLinks() []uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Sorted(maps.Keys(p.lossy))
+func (h *Heartbeats) LossyLinks() []uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Sorted(maps.Keys(h.lossy))
 }
 
 // current returns a host's last pulse, and whether that is younger than the silence.
-func (p *Heartbeats) current(hostID uint64) (heartbeat, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	last, ok := p.last[hostID]
-	return last, ok && time.Since(last.at) < p.Silence
+func (h *Heartbeats) current(hostID uint64) (heartbeat, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	last, ok := h.last[hostID]
+	return last, ok && time.Since(last.at) < h.Silence
 }
 
 // Arrive says whether a host's Raft messages arrive.
-func (p *Heartbeats) Arrive(hostID uint64) bool {
-	_, ok := p.current(hostID)
+func (h *Heartbeats) Arrive(hostID uint64) bool {
+	_, ok := h.current(hostID)
 	return ok
 }
 
 // sleepsAlike says whether a host's Raft messages arrive, and its replicas sleep when this host's do.
-func (p *Heartbeats) sleepsAlike(hostID uint64) bool {
-	last, ok := p.current(hostID)
+func (h *Heartbeats) sleepsAlike(hostID uint64) bool {
+	last, ok := h.current(hostID)
 	return ok && last.sameIdleTime
 }
 
 // Run keeps one sender for each other host until ctx ends. A link that hangs then holds up no other link.
-func (p *Heartbeats) Run(ctx context.Context) {
+func (h *Heartbeats) Run(ctx context.Context) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	stops := map[uint64]context.CancelFunc{}
 	for ctx.Err() == nil {
-		others := p.roster.Others()
+		others := h.roster.Others()
 		for id, stop := range stops {
 			if !slices.Contains(others, id) {
 				stop()
 				delete(stops, id)
-				p.stops.take(id)
+				h.stops.take(id)
 			}
 		}
 		for _, id := range others {
 			if stops[id] == nil {
 				ctx, stop := context.WithCancel(ctx)
 				stops[id] = stop
-				senders.Go(func() { p.send(ctx, id) })
+				senders.Go(func() { h.send(ctx, id) })
 			}
 		}
-		task.Pause(ctx, p.ReportInterval)
+		task.Pause(ctx, h.ReportInterval)
 	}
 }
 
 // send sends pulses to a host until ctx ends. A silent host is dialled less often, but it is dialled: only the peer
 // link between the two hosts may be cut.
-func (p *Heartbeats) send(ctx context.Context, to uint64) {
+func (h *Heartbeats) send(ctx context.Context, to uint64) {
 	var tried time.Time
 	for ctx.Err() == nil {
-		alive, _ := p.roster.Alive(to)
-		if address, ok := p.address(to); ok && (alive || time.Since(tried) >= p.Silence) {
+		alive, _ := h.roster.Alive(to)
+		if address, ok := h.address(to); ok && (alive || time.Since(tried) >= h.Silence) {
 			tried = time.Now()
-			p.sendAt(ctx, to, address)
+			h.sendAt(ctx, to, address)
 		}
-		task.Pause(ctx, p.ReportInterval)
+		task.Pause(ctx, h.ReportInterval)
 	}
 }
 
-func (p *Heartbeats) address(hostID uint64) (string, bool) {
-	address, _, ok := p.roster.Book().Addresses(hostID)
-	return address, ok && p.roster.FleetName() != ""
+func (h *Heartbeats) address(hostID uint64) (string, bool) {
+	address, _, ok := h.roster.Book().Addresses(hostID)
+	return address, ok && h.roster.FleetName() != ""
 }
 
 // hint is this host's idle time in ms, or 0 if the receiver's replicas must stay awake: this host does not sleep, its
 // reports do not arrive, or it is stalled, so that its leaders could not send heartbeats.
-func (p *Heartbeats) hint(to uint64) uint64 {
-	if p.noSleep || !p.peers.Answers(to) || !p.roster.Condition(p.HostID).Works() {
+func (h *Heartbeats) hint(to uint64) uint64 {
+	if h.noSleep || !h.peers.Answers(to) || !h.roster.Condition(h.HostID).Works() {
 		return 0
 	}
-	return uint64(p.after.Milliseconds())
+	return uint64(h.after.Milliseconds())
 }
 
-func (p *Heartbeats) Batch(to uint64) raftpb.MessageBatch {
+func (h *Heartbeats) Batch(to uint64) raftpb.MessageBatch {
 	return raftpb.MessageBatch{
-		DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: engine.Target(p.HostID),
+		DeploymentId: h.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: engine.Target(h.HostID),
 		Requests: []raftpb.Message{
-			{Type: raftpb.Ping, To: to, Hint: p.hint(to), LogIndex: p.stamp(), LogTerm: p.echo(to)},
+			{Type: raftpb.Ping, To: to, Hint: h.hint(to), LogIndex: h.stamp(), LogTerm: h.echo(to)},
 		},
 	}
 }
 
 // sendAt sends pulses on one connection. A failure needs no report: the other host misses the pulses, and says so.
-func (p *Heartbeats) sendAt(ctx context.Context, to uint64, address string) {
+func (h *Heartbeats) sendAt(ctx context.Context, to uint64, address string) {
 	var socket net.Conn
 	var loss health.LossMeter
-	conn, err := p.transport.GetConnection(network.WithDialHook(ctx, func(c net.Conn) { socket = c }), address)
+	conn, err := h.transport.GetConnection(network.WithDialHook(ctx, func(c net.Conn) { socket = c }), address)
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	defer p.setLossy(to, false)
+	defer h.setLossy(to, false)
 	for ctx.Err() == nil {
-		if now, ok := p.address(to); !ok || now != address {
+		if now, ok := h.address(to); !ok || now != address {
 			return
 		}
 		loss.Take(tcpinfo.Retransmits(socket))
-		p.setLossy(to, loss.Lossy())
-		batch, more := p.Batch(to), p.stops.added.Next()
-		batch.Requests[0].Entries = p.stops.take(to)
+		h.setLossy(to, loss.Lossy())
+		batch, more := h.Batch(to), h.stops.added.Next()
+		batch.Requests[0].Entries = h.stops.take(to)
 		if conn.SendMessageBatch(batch) != nil {
 			return
 		}
-		pause := p.ReportInterval
+		pause := h.ReportInterval
 		if loss.Unsure() {
 			pause = min(pause, quickHeartbeat)
 		}

@@ -84,60 +84,60 @@ func New(e *env.Env, o Options) *Quiescer {
 }
 
 // OnStart begins the idle time of a replica that is about to start.
-func (s *Quiescer) OnStart(run *engine.Replica) { activities.Of(run).active.Store(int64(s.now())) }
+func (q *Quiescer) OnStart(run *engine.Replica) { activities.Of(run).active.Store(int64(q.now())) }
 
 // ActiveAt returns the uptime at which a replica last got a message other than a heartbeat, or else was started.
 func ActiveAt(run *engine.Replica) time.Duration {
 	return time.Duration(activities.Of(run).active.Load())
 }
 
-func (s *Quiescer) now() time.Duration { return s.Tasks.Uptime() }
+func (q *Quiescer) now() time.Duration { return q.Tasks.Uptime() }
 
-func (s *Quiescer) since(at *atomic.Int64) time.Duration { return s.now() - time.Duration(at.Load()) }
+func (q *Quiescer) since(at *atomic.Int64) time.Duration { return q.now() - time.Duration(at.Load()) }
 
 // Allowed says whether the engine may quiesce this host's replica of a shard.
-func (s *Quiescer) Allowed(shard uint64) bool { return !s.noSleep && shard != catalog.ShardID }
+func (q *Quiescer) Allowed(shard uint64) bool { return !q.noSleep && shard != catalog.ShardID }
 
 // mayBeAsleep says whether a replica sleeps or is about to. It errs towards yes.
-func (s *Quiescer) mayBeAsleep(run *engine.Replica) bool {
+func (q *Quiescer) mayBeAsleep(run *engine.Replica) bool {
 	a := activities.Of(run)
-	return s.Allowed(run.Shard) &&
-		(a.quiesced.Load() > a.active.Load() || s.since(&a.active) >= s.after-graceElections*s.election)
+	return q.Allowed(run.Shard) &&
+		(a.quiesced.Load() > a.active.Load() || q.since(&a.active) >= q.after-graceElections*q.election)
 }
 
 // Asleep says whether a replica is idle and its shard's heartbeats have stopped.
-func (s *Quiescer) Asleep(run *engine.Replica) bool {
+func (q *Quiescer) Asleep(run *engine.Replica) bool {
 	a := activities.Of(run)
-	return s.Allowed(run.Shard) && s.since(&a.active) >= s.after && s.since(&a.heartbeat) > s.election
+	return q.Allowed(run.Shard) && q.since(&a.active) >= q.after && q.since(&a.heartbeat) > q.election
 }
 
 // quiesced says whether the engine has told of a replica's sleep, and nothing has come since that would end it.
-func (s *Quiescer) quiesced(run *engine.Replica) bool {
+func (q *Quiescer) quiesced(run *engine.Replica) bool {
 	a := activities.Of(run)
 	dozed := a.quiesced.Load()
-	return dozed > a.active.Load() && time.Duration(a.heartbeat.Load()-dozed) < graceElections*s.election
+	return dozed > a.active.Load() && time.Duration(a.heartbeat.Load()-dozed) < graceElections*q.election
 }
 
 // markActive notes that the engine's idle time of a replica begins anew.
-func (s *Quiescer) markActive(run *engine.Replica) {
-	was, now := s.mayBeAsleep(run), int64(s.now())
+func (q *Quiescer) markActive(run *engine.Replica) {
+	was, now := q.mayBeAsleep(run), int64(q.now())
 	activities.Of(run).active.Store(now)
 	if was {
 		activities.Of(run).woken.Store(now)
-		s.notify(run)
+		q.notify(run)
 	}
 }
 
-func (s *Quiescer) notify(run *engine.Replica) {
-	if s.onWake != nil && !run.Witness {
-		s.onWake(run.Shard)
+func (q *Quiescer) notify(run *engine.Replica) {
+	if q.onWake != nil && !run.Witness {
+		q.onWake(run.Shard)
 	}
 }
 
 // Use wakes a replica, if it sleeps, before the engine is given work for it. It does not block.
-func (s *Quiescer) Use(run *engine.Replica) {
-	if s.mayBeAsleep(run) {
-		s.wake(run)
+func (q *Quiescer) Use(run *engine.Replica) {
+	if q.mayBeAsleep(run) {
+		q.wake(run)
 	}
 }
 
@@ -145,41 +145,41 @@ func (s *Quiescer) Use(run *engine.Replica) {
 //
 // A follower's election timer runs on during its sleep, so the follower campaigns at its first tick. That is right if
 // its leader is lost. Otherwise the follower first gets the heartbeat that its leader would have sent.
-func (s *Quiescer) wake(run *engine.Replica) {
-	if s.mayBeAsleep(run) {
-		if leader, term := s.engine.OwnLeader(run.Shard); leader != run.ID && s.trusts(run.Shard, leader, term) {
-			s.engine.Inject(raftpb.Message{
+func (q *Quiescer) wake(run *engine.Replica) {
+	if q.mayBeAsleep(run) {
+		if leader, term := q.engine.OwnLeader(run.Shard); leader != run.ID && q.trusts(run.Shard, leader, term) {
+			q.engine.Inject(raftpb.Message{
 				Type: raftpb.Heartbeat, ShardID: run.Shard, To: uint64(run.ID), From: uint64(leader), Term: term,
 			})
 		}
 	}
 	if !run.Witness { // A witness cannot read, and never campaigns.
-		if _, err := s.engine.RequestRead(run.Shard, s.election); err != nil {
+		if _, err := q.engine.RequestRead(run.Shard, q.election); err != nil {
 			return // The replica starts, stops or is full of reads. The watch comes back.
 		}
 	}
-	s.markActive(run)
+	q.markActive(run)
 }
 
 // trusts says whether another replica's host has lately reported that replica as the leader of a term. The bound is
 // half of the silence, so that no host still trusts a leader that another host has found silent.
-func (s *Quiescer) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
-	hostID, ok := s.roster.HostOf(shard, leader)
+func (q *Quiescer) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
+	hostID, ok := q.roster.HostOf(shard, leader)
 	if leader == 0 || !ok {
 		return false
 	}
-	_, since := s.roster.Alive(hostID)
-	r, ok := s.peers.Reported(hostID, shard)
-	return s.roster.Reachable(hostID) && since < s.Silence/2 &&
+	_, since := q.roster.Alive(hostID)
+	r, ok := q.peers.Reported(hostID, shard)
+	return q.roster.Reachable(hostID) && since < q.Silence/2 &&
 		ok && !r.Cold && r.Replica == uint64(leader) && r.Leader == r.Replica && r.Term == term
 }
 
 // Messages follows what arrives for the engine, and drops what the engine must not get.
-func (s *Quiescer) Messages(next raftio.MessageHandler) raftio.MessageHandler {
+func (q *Quiescer) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		kept := batch.Requests[:0]
 		for i := range batch.Requests {
-			if m := &batch.Requests[i]; !s.Heartbeats.receive(batch.SourceAddress, m) && s.admits(m) {
+			if m := &batch.Requests[i]; !q.Heartbeats.receive(batch.SourceAddress, m) && q.admits(m) {
 				kept = append(kept, *m)
 			}
 		}
@@ -190,58 +190,58 @@ func (s *Quiescer) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 }
 
 // replica returns this host's replica of a shard if it has that id and can sleep.
-func (s *Quiescer) replica(shard, id uint64) (*engine.Replica, bool) {
-	run, ok := s.engine.Replica(shard)
-	return run, ok && uint64(run.ID) == id && s.Allowed(shard)
+func (q *Quiescer) replica(shard, id uint64) (*engine.Replica, bool) {
+	run, ok := q.engine.Replica(shard)
+	return run, ok && uint64(run.ID) == id && q.Allowed(shard)
 }
 
-func (s *Quiescer) admits(m *raftpb.Message) bool {
-	run, ok := s.replica(m.ShardID, m.To)
+func (q *Quiescer) admits(m *raftpb.Message) bool {
+	run, ok := q.replica(m.ShardID, m.To)
 	switch {
 	case !ok:
 	case m.Type == raftpb.Quiesce:
-		return s.follows(run, queue.ReplicaID(m.From))
+		return q.follows(run, queue.ReplicaID(m.From))
 	case (m.Type == raftpb.Heartbeat || m.Type == raftpb.HeartbeatResp) && m.Hint == 0:
-		activities.Of(run).heartbeat.Store(int64(s.now()))
-	case m.Type == raftpb.RequestPreVote && s.keepsLeader(run, m):
-		s.Use(run)
+		activities.Of(run).heartbeat.Store(int64(q.now()))
+	case m.Type == raftpb.RequestPreVote && q.keepsLeader(run, m):
+		q.Use(run)
 		return false
 	default:
-		s.markActive(run)
+		q.markActive(run)
 	}
 	return true
 }
 
 // follows says whether a replica falls asleep because another one has. Only a leader takes its followers along, and
 // only those that are nearly there: the engine would let any late message of any replica put a busy shard to sleep.
-func (s *Quiescer) follows(run *engine.Replica, from queue.ReplicaID) bool {
-	if leader, _ := s.engine.OwnLeader(run.Shard); leader != from {
+func (q *Quiescer) follows(run *engine.Replica, from queue.ReplicaID) bool {
+	if leader, _ := q.engine.OwnLeader(run.Shard); leader != from {
 		return false
 	}
-	activities.Of(run).leaderQuiesced.Store(int64(s.now()))
-	return s.mayBeAsleep(run) && s.maySleep(run)
+	activities.Of(run).leaderQuiesced.Store(int64(q.now()))
+	return q.mayBeAsleep(run) && q.maySleep(run)
 }
 
 // keepsLeader says whether a pre-vote must be dropped, as the engine drops it at a replica that hears its leader. A
 // sleeping replica would grant it, and a host that restarts would take the lead of all its shards. A leader that has
 // just woken would grant it too, until its next tick.
-func (s *Quiescer) keepsLeader(run *engine.Replica, m *raftpb.Message) bool {
-	leader, term := s.engine.OwnLeader(run.Shard)
+func (q *Quiescer) keepsLeader(run *engine.Replica, m *raftpb.Message) bool {
+	leader, term := q.engine.OwnLeader(run.Shard)
 	switch {
 	case m.Term <= term || uint64(leader) == m.From:
 		return false
 	case leader == run.ID:
-		return s.mayBeAsleep(run) || s.since(&activities.Of(run).woken) < s.election
+		return q.mayBeAsleep(run) || q.since(&activities.Of(run).woken) < q.election
 	}
-	return s.mayBeAsleep(run) && s.trusts(run.Shard, leader, term)
+	return q.mayBeAsleep(run) && q.trusts(run.Shard, leader, term)
 }
 
 // Sent notes the replicas that tell others of their sleep.
-func (s *Quiescer) Sent(batch raftpb.MessageBatch) {
+func (q *Quiescer) Sent(batch raftpb.MessageBatch) {
 	for i := range batch.Requests {
 		if m := &batch.Requests[i]; m.Type == raftpb.Quiesce {
-			if run, ok := s.replica(m.ShardID, m.From); ok {
-				activities.Of(run).quiesced.Store(int64(s.now()))
+			if run, ok := q.replica(m.ShardID, m.From); ok {
+				activities.Of(run).quiesced.Store(int64(q.now()))
 			}
 		}
 	}

@@ -34,14 +34,14 @@ type contact struct {
 }
 
 // Watch runs until ctx ends.
-func (s *Quiescer) Watch(ctx context.Context) {
-	w := &watcher{Quiescer: s}
-	every := min(s.after/10, s.Silence)
+func (q *Quiescer) Watch(ctx context.Context) {
+	w := &watcher{Quiescer: q}
+	every := min(q.after/10, q.Silence)
 	for ctx.Err() == nil {
 		news := w.checkHosts()
-		if now := s.now(); news || now >= w.next {
+		if now := q.now(); news || now >= w.next {
 			w.next = now + every
-			for run := range s.engine.Replicas() {
+			for run := range q.engine.Replicas() {
 				w.check(run, news)
 			}
 		}
@@ -124,11 +124,11 @@ func (w *watcher) yields(run *engine.Replica) bool {
 
 // maySleep says whether Raft has nothing to do in a shard, as far as this host can tell: the leader and a quorum are
 // there, and every replica on a host that is alive is level with this one and can sleep too.
-func (s *Quiescer) maySleep(run *engine.Replica) bool {
-	own := s.engine.OwnReport(run)
-	p, ok := s.roster.Placement(run.Shard)
-	_, moves := s.roster.Catalog().Move(run.Shard)
-	marks, _ := s.engine.LogMarks(run.Shard)
+func (q *Quiescer) maySleep(run *engine.Replica) bool {
+	own := q.engine.OwnReport(run)
+	p, ok := q.roster.Placement(run.Shard)
+	_, moves := q.roster.Catalog().Move(run.Shard)
+	marks, _ := q.engine.LogMarks(run.Shard)
 	if !ok || moves || own.Leader == 0 || marks.Commit < marks.Last {
 		return false
 	}
@@ -137,8 +137,8 @@ func (s *Quiescer) maySleep(run *engine.Replica) bool {
 		if r.State.Gone() {
 			continue
 		}
-		alive := s.roster.Condition(r.HostID).Works()
-		if alive && r.ID != run.ID && !s.isInStep(own, r) {
+		alive := q.roster.Condition(r.HostID).Works()
+		if alive && r.ID != run.ID && !q.isInStep(own, r) {
 			return false
 		}
 		if r.Votes() {
@@ -153,10 +153,10 @@ func (s *Quiescer) maySleep(run *engine.Replica) bool {
 }
 
 // isInStep says whether another replica runs, is where this host's replica is, and sleeps when this one does.
-func (s *Quiescer) isInStep(own peer.ShardReport, r catalog.Replica) bool {
-	got, ok := s.peers.Reported(r.HostID, own.Shard)
+func (q *Quiescer) isInStep(own peer.ShardReport, r catalog.Replica) bool {
+	got, ok := q.peers.Reported(r.HostID, own.Shard)
 	switch {
-	case !ok || got.Cold || !s.Heartbeats.sleepsAlike(r.HostID) || !s.roster.Reachable(r.HostID):
+	case !ok || got.Cold || !q.Heartbeats.sleepsAlike(r.HostID) || !q.roster.Reachable(r.HostID):
 		return false
 	case got.Replica != uint64(r.ID) || got.Leader != own.Leader || got.Term != own.Term:
 		return false

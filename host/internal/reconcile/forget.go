@@ -16,11 +16,11 @@ import (
 //
 // The removal of a replica cannot do that. Until all hosts have removed theirs, messages and chunks of the shard may
 // arrive, and the journal and the engine's folder say that this host's replica is gone.
-func (c *Reconciler) ForgetShards(ctx context.Context) {
+func (rc *Reconciler) ForgetShards(ctx context.Context) {
 	var warning task.Occasionally
 	var seen *catalog.View // nil: all replicas must be looked at
-	for ; ctx.Err() == nil; task.Pause(ctx, c.ReconcileInterval) {
-		v := c.roster.Catalog()
+	for ; ctx.Err() == nil; task.Pause(ctx, rc.ReconcileInterval) {
+		v := rc.roster.Catalog()
 		var changed []uint64
 		known := seen != nil
 		if known {
@@ -28,38 +28,38 @@ func (c *Reconciler) ForgetShards(ctx context.Context) {
 		}
 		changed = slices.DeleteFunc(changed, func(shard uint64) bool { return !v.Forgotten(shard) })
 		for _, shard := range changed {
-			c.peers.ForgetCold(shard)
-			c.summaries.Forget(shard)
+			rc.peers.ForgetCold(shard)
+			rc.summaries.Forget(shard)
 		}
 		var errs []error
 		if !known || len(changed) > 0 {
-			errs = c.forgetReplicas(ctx, v)
+			errs = rc.forgetReplicas(ctx, v)
 		}
-		err := errors.Join(append(errs, c.journal.Shorten())...)
+		err := errors.Join(append(errs, rc.journal.Shorten())...)
 		if seen = v; err != nil {
 			seen = nil
 		}
 		if err != nil && warning.Due() {
-			c.Log.Warn("the files of deleted queues are not all removed", zap.Error(err))
+			rc.Log.Warn("the files of deleted queues are not all removed", zap.Error(err))
 		}
 	}
 }
 
-func (c *Reconciler) forgetReplicas(ctx context.Context, v *catalog.View) (errs []error) {
-	for _, key := range c.journal.Without(v.Forgotten) {
+func (rc *Reconciler) forgetReplicas(ctx context.Context, v *catalog.View) (errs []error) {
+	for _, key := range rc.journal.Without(v.Forgotten) {
 		if ctx.Err() == nil {
-			c.catchUp.Forget(key)
-			c.mover.Forget(key.Shard)
-			c.summaries.Forget(key.Shard)
-			errs = append(errs, c.runner.Forget(key))
+			rc.catchUp.Forget(key)
+			rc.mover.Forget(key.Shard)
+			rc.summaries.Forget(key.Shard)
+			errs = append(errs, rc.runner.Forget(key))
 		}
 	}
 	return errs
 }
 
 // forget drops the items of forgotten shards that no goroutine works on.
-func (c *Reconciler) forget(v *catalog.View) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.items, func(shard uint64, it *item) bool { return !it.busy && v.Forgotten(shard) })
+func (rc *Reconciler) forget(v *catalog.View) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	maps.DeleteFunc(rc.items, func(shard uint64, it *item) bool { return !it.busy && v.Forgotten(shard) })
 }

@@ -85,139 +85,139 @@ type item struct {
 
 // Run makes this host run what the catalog says. It looks at all replicas only at the start, or if the catalog does not
 // remember its changes. Otherwise it looks at what has changed, and every few seconds at what runs or has trouble.
-func (c *Reconciler) Run(ctx context.Context) {
+func (rc *Reconciler) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var seen *catalog.View
 	for routine := true; ; {
-		changed, v := c.roster.Changed(), c.roster.Catalog()
-		for _, shard := range c.candidates(seen, v, routine) {
-			if p, ok := c.roster.Placement(shard); ok && !c.hasNoWork(p) {
-				c.visit(ctx, shard)
+		changed, v := rc.roster.Changed(), rc.roster.Catalog()
+		for _, shard := range rc.candidates(seen, v, routine) {
+			if p, ok := rc.roster.Placement(shard); ok && !rc.hasNoWork(p) {
+				rc.visit(ctx, shard)
 			}
 		}
-		c.summaries.SetListed()
+		rc.summaries.SetListed()
 		if seen = v; routine {
-			c.forget(v)
-			wait := c.ReconcileInterval
+			rc.forget(v)
+			wait := rc.ReconcileInterval
 			timer.Reset(wait + time.Duration((rand.Float64()-0.5)*0.2*float64(wait)))
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.Reconcile:
+		case <-rc.Reconcile:
 			routine = true
 		case <-timer.C:
 			routine = true
 		case <-changed:
 			routine = false
-		case <-c.wake:
+		case <-rc.wake:
 			routine = false
 		}
 	}
 }
 
 // candidates returns the shards of one round; seen is the view of the last round, or nil.
-func (c *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []uint64) {
-	known := seen != nil && c.summaries.OnIn(seen) == c.summaries.OnIn(v)
+func (rc *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []uint64) {
+	known := seen != nil && rc.summaries.OnIn(seen) == rc.summaries.OnIn(v)
 	if known {
 		shards, known = v.ChangedSince(seen.Version())
 	}
 	if !known {
-		shards = v.ShardsOf(c.HostID)
+		shards = v.ShardsOf(rc.HostID)
 	}
 	if routine || seen != v {
 		shards = append(shards, catalog.ShardID)
 	}
 	if routine {
-		shards = slices.AppendSeq(shards, maps.Keys(c.standings.All()))
-		for run := range c.engine.Replicas() {
+		shards = slices.AppendSeq(shards, maps.Keys(rc.standings.All()))
+		for run := range rc.engine.Replicas() {
 			shards = append(shards, run.Shard)
 		}
 	}
-	c.mu.Lock()
-	for shard, it := range c.items {
+	rc.mu.Lock()
+	for shard, it := range rc.items {
 		if !routine {
 			break
 		} else if !it.lost && !it.busy {
 			shards = append(shards, shard)
 		}
 	}
-	shards = slices.AppendSeq(shards, maps.Keys(c.marked))
-	clear(c.marked)
-	c.mu.Unlock()
+	shards = slices.AppendSeq(shards, maps.Keys(rc.marked))
+	clear(rc.marked)
+	rc.mu.Unlock()
 	slices.Sort(shards)
 	return slices.Compact(shards)
 }
 
 // Revisit has the next round look at a shard. It does not block.
-func (c *Reconciler) Revisit(shard uint64) {
-	c.mu.Lock()
-	c.marked[shard] = true
-	c.mu.Unlock()
-	c.wake.Notify()
+func (rc *Reconciler) Revisit(shard uint64) {
+	rc.mu.Lock()
+	rc.marked[shard] = true
+	rc.mu.Unlock()
+	rc.wake.Notify()
 }
 
 // hasNoWork says whether there is nothing to do for a shard, nor to say of it: what most shards of a round are.
-func (c *Reconciler) hasNoWork(p catalog.Placement) bool {
-	c.mu.Lock()
-	quiet := c.items[p.Shard] == nil
-	c.mu.Unlock()
-	return quiet && c.settled(p)
+func (rc *Reconciler) hasNoWork(p catalog.Placement) bool {
+	rc.mu.Lock()
+	quiet := rc.items[p.Shard] == nil
+	rc.mu.Unlock()
+	return quiet && rc.settled(p)
 }
 
 // visit has a shard worked on. The catalog and the shards that run go first, because many cold ones may have work.
-func (c *Reconciler) visit(ctx context.Context, shard uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	it, ok := c.items[shard]
+func (rc *Reconciler) visit(ctx context.Context, shard uint64) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	it, ok := rc.items[shard]
 	if !ok {
 		it = &item{}
-		c.items[shard] = it
+		rc.items[shard] = it
 	}
 	if it.busy {
 		it.again = true
 		return
 	}
 	it.busy = true
-	if _, runs := c.engine.SelfReplica(shard); runs || shard == catalog.ShardID {
-		c.urgent = append(c.urgent, shard)
+	if _, runs := rc.engine.SelfReplica(shard); runs || shard == catalog.ShardID {
+		rc.urgent = append(rc.urgent, shard)
 	} else {
-		c.normal = append(c.normal, shard)
+		rc.normal = append(rc.normal, shard)
 	}
-	if c.workers < itemsAtOnce {
-		c.workers++
-		c.Tasks.Go(func(context.Context) {
-			for shard, ok := c.next(); ok; shard, ok = c.next() {
-				c.work(ctx, shard)
+	if rc.workers < itemsAtOnce {
+		rc.workers++
+		rc.Tasks.Go(func(context.Context) {
+			for shard, ok := rc.next(); ok; shard, ok = rc.next() {
+				rc.work(ctx, shard)
 			}
 		})
 	}
 }
 
 // next gives a worker its next shard, or ends the worker.
-func (c *Reconciler) next() (shard uint64, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, line := range []*[]uint64{&c.urgent, &c.normal} {
+func (rc *Reconciler) next() (shard uint64, ok bool) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	for _, line := range []*[]uint64{&rc.urgent, &rc.normal} {
 		if len(*line) > 0 {
 			shard, *line = (*line)[0], (*line)[1:]
 			return shard, true
 		}
 	}
-	c.workers--
-	c.urgent, c.normal = nil, nil
+	rc.workers--
+	rc.urgent, rc.normal = nil, nil
 	return 0, false
 }
 
 // work reconciles a shard until nobody asks for it again.
-func (c *Reconciler) work(ctx context.Context, shard uint64) {
+func (rc *Reconciler) work(ctx context.Context, shard uint64) {
 	for again := true; again && ctx.Err() == nil; {
-		err := c.once(ctx, shard)
+		err := rc.once(ctx, shard)
 		if errors.Is(err, engine.ErrBusy) {
 			task.Pause(ctx, 10*time.Millisecond)
 		}
-		again = c.finish(ctx, shard, err)
+		again = rc.finish(ctx, shard, err)
 	}
 }
 
@@ -227,8 +227,8 @@ func (c *Reconciler) work(ctx context.Context, shard uint64) {
 const retryFirst = 50 * time.Millisecond
 
 // retrySoonLocked has a shard visited again after a pause.
-func (c *Reconciler) retrySoonLocked(ctx context.Context, shard uint64, it *item) {
-	wait := c.ReconcileInterval
+func (rc *Reconciler) retrySoonLocked(ctx context.Context, shard uint64, it *item) {
+	wait := rc.ReconcileInterval
 	if d := retryFirst << min(it.failures, 10); d < wait {
 		wait = d
 	}
@@ -237,44 +237,44 @@ func (c *Reconciler) retrySoonLocked(ctx context.Context, shard uint64, it *item
 		return
 	}
 	it.waiting = true
-	c.Tasks.Go(func(context.Context) {
+	rc.Tasks.Go(func(context.Context) {
 		task.Pause(ctx, wait)
-		c.mu.Lock()
+		rc.mu.Lock()
 		it.waiting = false
-		c.mu.Unlock()
-		c.visit(ctx, shard)
+		rc.mu.Unlock()
+		rc.visit(ctx, shard)
 	})
 }
 
 // once reconciles a shard as the catalog has it now.
-func (c *Reconciler) once(ctx context.Context, shard uint64) error {
-	p, ok := c.roster.Placement(shard)
+func (rc *Reconciler) once(ctx context.Context, shard uint64) error {
+	p, ok := rc.roster.Placement(shard)
 	if !ok {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, itemTimeout)
 	defer cancel()
-	return c.ReconcileShard(ctx, p)
+	return rc.ReconcileShard(ctx, p)
 }
 
 // finish takes up what a round said, and returns whether there must be another one.
-func (c *Reconciler) finish(ctx context.Context, shard uint64, err error) (again bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	it := c.items[shard]
+func (rc *Reconciler) finish(ctx context.Context, shard uint64, err error) (again bool) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	it := rc.items[shard]
 	if ctx.Err() == nil {
-		c.logOutcome(shard, it, err)
+		rc.logOutcome(shard, it, err)
 	}
 	switch {
 	case ctx.Err() == nil && moves.IsTransient(err):
-		c.retrySoonLocked(ctx, shard, it)
+		rc.retrySoonLocked(ctx, shard, it)
 	case err == nil:
 		it.failures = 0
 	}
 	again = it.again || errors.Is(err, engine.ErrBusy)
 	it.busy, it.again, it.lost = again, false, err == lifecycle.ErrLost
 	if err == nil && !again && !it.waiting {
-		delete(c.items, shard)
+		delete(rc.items, shard)
 	}
 	return again
 }
@@ -283,10 +283,10 @@ func (c *Reconciler) finish(ctx context.Context, shard uint64, err error) (again
 const warnAfter = 10 * time.Second
 
 // logOutcome logs what a round said of a shard: once, and what may pass by itself only when it does not.
-func (c *Reconciler) logOutcome(shard uint64, it *item, err error) {
+func (rc *Reconciler) logOutcome(shard uint64, it *item, err error) {
 	if err == nil {
 		if it.logged {
-			c.Log.Info("shard is as the catalog has it", zap.Uint64("shard", shard))
+			rc.Log.Info("shard is as the catalog has it", zap.Uint64("shard", shard))
 		}
 		it.text, it.logged = "", false
 		return
@@ -299,5 +299,5 @@ func (c *Reconciler) logOutcome(shard uint64, it *item, err error) {
 		return
 	}
 	it.logged = true
-	c.Log.Warn("shard is not as the catalog has it", zap.Uint64("shard", shard), zap.Error(err))
+	rc.Log.Warn("shard is not as the catalog has it", zap.Uint64("shard", shard), zap.Error(err))
 }

@@ -38,9 +38,9 @@ type Lineage struct {
 }
 
 // Answered judges first, so that the door opens only behind a verdict.
-func (a *Lineage) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
-	a.Compare(hostID, seen)
-	a.Gate.Compared(hostID, asked)
+func (l *Lineage) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
+	l.Compare(hostID, seen)
+	l.Gate.Compared(hostID, asked)
 }
 
 func openLineage(s *env.Env, incarnation uint64, status *fleetview.Status) (*Lineage, error) {
@@ -68,19 +68,19 @@ func outdatedError(e *env.Env, why string) error {
 }
 
 // beginRun judges the directory by the hellos of the start, and records the run. No replica may start before.
-func (a *Lineage) beginRun(l *wal.Log) error {
-	if l == nil { // The logs for comparison do not number their writes.
+func (l *Lineage) beginRun(log *wal.Log) error {
+	if log == nil { // The logs for comparison do not number their writes.
 		return nil
 	}
-	why, err := a.Begin(l.LastBatch, time.Now())
+	why, err := l.Begin(log.LastBatch, time.Now())
 	if why != "" {
-		return errors.Join(outdatedError(a.Env, why), err)
+		return errors.Join(outdatedError(l.Env, why), err)
 	}
 	return err
 }
 
 // Run saves the lineage until ctx ends. Close saves it once more.
-func (a *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.Peers) {
+func (l *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.Peers) {
 	var warning task.Occasionally
 	ticker := time.NewTicker(lineageInterval)
 	defer ticker.Stop()
@@ -89,23 +89,23 @@ func (a *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.P
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-		case <-a.News():
+		case <-l.News():
 		}
-		a.Forget(cache.Catalog().RemovedHost)
-		if err := a.Save(); err != nil && warning.Due() {
-			a.Log.Warn("the lineage is not saved", zap.Error(err))
+		l.Forget(cache.Catalog().RemovedHost)
+		if err := l.Save(); err != nil && warning.Due() {
+			l.Log.Warn("the lineage is not saved", zap.Error(err))
 		}
-		if a.Outdated() != "" {
-			TellRefusal(peers, outdatedError(a.Env, a.Outdated()))
+		if l.Outdated() != "" {
+			TellRefusal(peers, outdatedError(l.Env, l.Outdated()))
 			return
 		}
 	}
 }
 
 // close does not fail a stop: a lost point only means that an older copy may go unnoticed here.
-func (a *Lineage) close() {
-	if err := a.Save(); err != nil {
-		a.Log.Warn("the lineage is not saved", zap.Error(err))
+func (l *Lineage) close() {
+	if err := l.Save(); err != nil {
+		l.Log.Warn("the lineage is not saved", zap.Error(err))
 	}
 }
 

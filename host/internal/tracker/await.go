@@ -8,39 +8,39 @@ import (
 )
 
 // AwaitCopies implements RaftHost.AwaitCopies.
-func (c *Tracker) AwaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
-	p, ok := c.roster.Placement(shard)
-	if ok && !c.countsByReports(p) && !c.standings.Of(shard).AnyQuarantined() {
+func (t *Tracker) AwaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
+	p, ok := t.roster.Placement(shard)
+	if ok && !t.countsByReports(p) && !t.standings.Of(shard).AnyQuarantined() {
 		return 2
 	}
-	_, term := c.engine.OwnLeader(shard)
-	return c.Await(ctx, shard, term, uint64(index), false)
+	_, term := t.engine.OwnLeader(shard)
+	return t.Await(ctx, shard, term, uint64(index), false)
 }
 
 // InSync is inSync with this host's replica.
-func (c *Tracker) InSync(shard uint64) int {
-	p, ok := c.roster.Placement(shard)
+func (t *Tracker) InSync(shard uint64) int {
+	p, ok := t.roster.Placement(shard)
 	if !ok {
 		return 1
 	}
-	all := c.standings.Of(shard)
+	all := t.standings.Of(shard)
 	if all.AnyQuarantined() {
-		if own, _ := c.engine.SelfReplica(shard); all.Of(own).Quarantined {
-			return c.FollowersInSync(shard)
+		if own, _ := t.engine.SelfReplica(shard); all.Of(own).Quarantined {
+			return t.FollowersInSync(shard)
 		}
-	} else if !c.countsByReports(p) {
+	} else if !t.countsByReports(p) {
 		return 2
 	}
-	return 1 + c.FollowersInSync(shard)
+	return 1 + t.FollowersInSync(shard)
 }
 
-func (c *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
-	if n := c.InSync(shard); n > 1 {
+func (t *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
+	if n := t.InSync(shard); n > 1 {
 		return n
 	}
 	for {
-		young, changed := c.isNew(shard)
-		n := c.InSync(shard)
+		young, changed := t.isNew(shard)
+		n := t.InSync(shard)
 		if n > 1 || !young {
 			return n
 		}
@@ -50,7 +50,7 @@ func (c *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
 		case <-timer.C:
 		case <-ctx.Done():
 			return n
-		case <-c.Tasks.Context().Done():
+		case <-t.Tasks.Context().Done():
 			return n
 		}
 		timer.Stop()
@@ -59,11 +59,11 @@ func (c *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
 
 // Await is AwaitCopies for an entry that a leader of a term sent. With all it waits until no full replica is in sync
 // that lacks the entry.
-func (c *Tracker) Await(ctx context.Context, shard, term, index uint64, all bool) int {
+func (t *Tracker) Await(ctx context.Context, shard, term, index uint64, all bool) int {
 	began := time.Now()
 	var timer *time.Timer
 	for {
-		have, may, changed := c.count(shard, term, index, all)
+		have, may, changed := t.count(shard, term, index, all)
 		switch {
 		case have > 0 && (!all || may == 0):
 			return 2
@@ -77,11 +77,11 @@ func (c *Tracker) Await(ctx context.Context, shard, term, index uint64, all bool
 		select {
 		case <-changed:
 		case <-timer.C:
-			c.expire(shard, term, index, began)
+			t.expire(shard, term, index, began)
 			timer.Reset(CopyTimeout / 3)
 		case <-ctx.Done():
 			return 1
-		case <-c.Tasks.Context().Done():
+		case <-t.Tasks.Context().Done():
 			return 1
 		}
 	}

@@ -24,9 +24,9 @@ func isPlacedWitness(r catalog.Replica) bool {
 
 // countsByReports says whether a shard's commits may leave the bodies on one disk. A replica that the engine knows and
 // this host's catalog does not know yet may be a witness.
-func (c *Tracker) countsByReports(p catalog.Placement) bool {
+func (t *Tracker) countsByReports(p catalog.Placement) bool {
 	met := func(id queue.ReplicaID) bool {
-		_, ok := c.engine.HostOf(p.Shard, id)
+		_, ok := t.engine.HostOf(p.Shard, id)
 		return ok
 	}
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
@@ -35,8 +35,8 @@ func (c *Tracker) countsByReports(p catalog.Placement) bool {
 }
 
 // lackingReports returns this host's running replica of a shard, if that replica must report its disk and does not yet.
-func (c *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
-	if run, runs := c.engine.Replica(p.Shard); runs && !reporting.Of(run).hasWitness.Load() && needsReports(p) {
+func (t *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
+	if run, runs := t.engine.Replica(p.Shard); runs && !reporting.Of(run).hasWitness.Load() && needsReports(p) {
 		return run
 	}
 	return nil
@@ -44,34 +44,34 @@ func (c *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
 
 // StartReports lets a running replica report its disk, once its shard is to get a witness. The replica goes on until it
 // stops, because a leader with an older catalog may still count.
-func (c *Tracker) StartReports(p catalog.Placement) {
-	if run := c.lackingReports(p); run != nil {
+func (t *Tracker) StartReports(p catalog.Placement) {
+	if run := t.lackingReports(p); run != nil {
 		reporting.Of(run).hasWitness.Store(true)
-		c.ReportOwn(run)
+		t.ReportOwn(run)
 	}
 }
 
 // CountCopies makes the leader count only sound replicas as data copies.
-func (c *Tracker) CountCopies(run *engine.Replica) {
-	r, all := reporting.Of(run), c.standings.Of(run.Shard)
+func (t *Tracker) CountCopies(run *engine.Replica) {
+	r, all := reporting.Of(run), t.standings.Of(run.Shard)
 	if counting := all.AnyQuarantined(); r.counting.Swap(counting) != counting && !r.hasWitness.Load() {
 		if counting {
-			c.Expect(run.Shard, len(c.standings.SoundReplicas(run.Shard))-1) // first reports are on the way
-			c.ReportOwn(run)
+			t.Expect(run.Shard, len(t.standings.SoundReplicas(run.Shard))-1) // first reports are on the way
+			t.ReportOwn(run)
 		} else {
-			c.Forget(run.Shard)
+			t.Forget(run.Shard)
 		}
 	}
-	_, leader, _, _ := c.roster.Leader(run.Shard)
-	if noCopy := all.Of(run.ID).Quarantined && c.peers.IgnoresStandings(leader); r.noCopy.Swap(noCopy) != noCopy {
-		c.ReportOwn(run)
+	_, leader, _, _ := t.roster.Leader(run.Shard)
+	if noCopy := all.Of(run.ID).Quarantined && t.peers.IgnoresStandings(leader); r.noCopy.Swap(noCopy) != noCopy {
+		t.ReportOwn(run)
 	}
 }
 
 // LacksReports reports whether this host's running replica of a shard must report its disk, and does not yet.
-func (c *Tracker) LacksReports(p catalog.Placement) bool { return c.lackingReports(p) != nil }
+func (t *Tracker) LacksReports(p catalog.Placement) bool { return t.lackingReports(p) != nil }
 
 // OnStart decides whether a replica that is about to start reports its disk.
-func (c *Tracker) OnStart(p catalog.Placement, run *engine.Replica) {
+func (t *Tracker) OnStart(p catalog.Placement, run *engine.Replica) {
 	reporting.Of(run).hasWitness.Store(needsReports(p))
 }

@@ -21,19 +21,19 @@ import (
 const piggybackTag = 0x7188_0001
 
 // Messages takes up what the messages that arrive say beside Raft's part.
-func (c *Tracker) Messages(next raftio.MessageHandler) raftio.MessageHandler {
+func (t *Tracker) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		for i := range batch.Requests {
 			if m := &batch.Requests[i]; m.Type == raftpb.Replicate || m.Type == raftpb.ReplicateResp {
-				c.readPiggyback(m)
+				t.readPiggyback(m)
 			}
 		}
 		next(batch)
 	}
 }
 
-func (c *Tracker) readPiggyback(m *raftpb.Message) {
-	run, ok := c.engine.Replica(m.ShardID)
+func (t *Tracker) readPiggyback(m *raftpb.Message) {
+	run, ok := t.engine.Replica(m.ShardID)
 	if !ok {
 		return
 	}
@@ -48,8 +48,8 @@ func (c *Tracker) readPiggyback(m *raftpb.Message) {
 	case marked && !m.Reject:
 		r := peer.CopyReport{Shard: m.ShardID, Replica: m.From, Durable: m.LogIndex, Term: m.Term, Applied: m.Commit}
 		m.HintHigh, m.Commit = 0, 0
-		_, term := c.engine.OwnLeader(m.ShardID)
-		c.onPiggyback(r, term, run.Applied())
+		_, term := t.engine.OwnLeader(m.ShardID)
+		t.onPiggyback(r, term, run.Applied())
 	}
 }
 
@@ -60,8 +60,8 @@ type piggybackTransport struct {
 }
 
 // Transport wraps a transport, so that each Replicate and ReplicateResp that passes it carries the piggyback.
-func (c *Tracker) Transport(under raftio.ITransport) raftio.ITransport {
-	return &piggybackTransport{under, c}
+func (t *Tracker) Transport(under raftio.ITransport) raftio.ITransport {
+	return &piggybackTransport{under, t}
 }
 
 // GetConnection implements raftio.ITransport.
@@ -87,11 +87,11 @@ func (c *piggybackConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 }
 
 // attachPiggyback marks one message.
-func (c *Tracker) attachPiggyback(m *raftpb.Message) {
+func (t *Tracker) attachPiggyback(m *raftpb.Message) {
 	if m.Type != raftpb.Replicate && (m.Type != raftpb.ReplicateResp || m.Reject) {
 		return
 	}
-	run, ok := c.engine.Replica(m.ShardID)
+	run, ok := t.engine.Replica(m.ShardID)
 	if !ok {
 		return
 	}
@@ -114,9 +114,9 @@ func readsPiggyback(run *engine.Replica, leader queue.ReplicaID) bool {
 }
 
 // Chunks notes that a whole state comes before the engine has any of it.
-func (c *Tracker) Chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
+func (t *Tracker) Chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
-		if run, ok := c.engine.Replica(chunk.ShardID); ok {
+		if run, ok := t.engine.Replica(chunk.ShardID); ok {
 			if run := run; uint64(run.ID) == chunk.ReplicaID {
 				run.NoteReceived(chunk.Index)
 			}

@@ -24,33 +24,33 @@ type reportState struct {
 
 // ReportOwn tells the leader's host what this host's full replica has on disk. It is called by the log's and the apply
 // goroutines and does not block.
-func (c *Tracker) ReportOwn(run *engine.Replica) {
+func (t *Tracker) ReportOwn(run *engine.Replica) {
 	if !ReportsCopies(run) {
 		return
 	}
-	leader, _ := c.engine.OwnLeader(run.Shard)
-	c.ReportOwnTo(run, leader)
+	leader, _ := t.engine.OwnLeader(run.Shard)
+	t.ReportOwnTo(run, leader)
 }
 
 // ReportOwnTo is reportOwn for a leader that the engine has told of and does not know itself yet.
-func (c *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
+func (t *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
 	if !ReportsCopies(run) || leader == 0 || leader == run.ID {
 		return
 	}
-	if host, ok := c.roster.HostOf(run.Shard, leader); ok && host != c.HostID {
-		c.peers.ReportCopy(host, copyReport(run), readsPiggyback(run, leader))
+	if host, ok := t.roster.HostOf(run.Shard, leader); ok && host != t.HostID {
+		t.peers.ReportCopy(host, copyReport(run), readsPiggyback(run, leader))
 	}
 }
 
 // ReportsFor returns the reports of this host's replicas in the shards that another host leads.
-func (c *Tracker) ReportsFor(hostID uint64) []peer.CopyReport {
+func (t *Tracker) ReportsFor(hostID uint64) []peer.CopyReport {
 	var out []peer.CopyReport
-	for run := range c.engine.Replicas() {
+	for run := range t.engine.Replicas() {
 		if !ReportsCopies(run) {
 			continue
 		}
-		leader, _ := c.engine.OwnLeader(run.Shard)
-		if host, ok := c.roster.HostOf(run.Shard, leader); ok && leader != 0 && leader != run.ID && host == hostID {
+		leader, _ := t.engine.OwnLeader(run.Shard)
+		if host, ok := t.roster.HostOf(run.Shard, leader); ok && leader != 0 && leader != run.ID && host == hostID {
 			out = append(out, copyReport(run))
 		}
 	}

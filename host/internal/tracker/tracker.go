@@ -74,14 +74,14 @@ type follower struct {
 	connected bool      // its host's stream is open
 }
 
-func (c *Tracker) shardLocked(shard uint64) *shardProgress {
-	s, ok := c.shards[shard]
+func (t *Tracker) shardLocked(shard uint64) *shardProgress {
+	s, ok := t.shards[shard]
 	if !ok {
 		s = &shardProgress{replicas: map[uint64]*follower{}}
-		if c.shards == nil {
-			c.shards = map[uint64]*shardProgress{}
+		if t.shards == nil {
+			t.shards = map[uint64]*shardProgress{}
 		}
-		c.shards[shard] = s
+		t.shards[shard] = s
 	}
 	return s
 }
@@ -101,18 +101,18 @@ func (s *shardProgress) waitLocked() <-chan struct{} {
 }
 
 // Expect says that a shard is new, and how many other full replicas it has.
-func (c *Tracker) Expect(shard uint64, others int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.shardLocked(shard)
+func (t *Tracker) Expect(shard uint64, others int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.shardLocked(shard)
 	s.expected, s.expectedUntil = others, time.Now().Add(firstReportWait)
 }
 
 // isNew says whether a shard is new here, and what to wait for.
-func (c *Tracker) isNew(shard uint64) (bool, <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s, ok := c.shards[shard]
+func (t *Tracker) isNew(shard uint64) (bool, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s, ok := t.shards[shard]
 	if !ok {
 		return false, nil // it has stopped
 	}
@@ -120,19 +120,19 @@ func (c *Tracker) isNew(shard uint64) (bool, <-chan struct{}) {
 }
 
 // OnReports takes what another host's replicas have on disk.
-func (c *Tracker) OnReports(hostID uint64, reports []peer.CopyReport) {
+func (t *Tracker) OnReports(hostID uint64, reports []peer.CopyReport) {
 	for _, r := range reports {
-		if run, ok := c.engine.Replica(r.Shard); ok { // else nothing would ever drop the report
-			_, term := c.engine.OwnLeader(r.Shard)
-			c.OnReport(hostID, r, term, run.Applied())
+		if run, ok := t.engine.Replica(r.Shard); ok { // else nothing would ever drop the report
+			_, term := t.engine.OwnLeader(r.Shard)
+			t.OnReport(hostID, r, term, run.Applied())
 		}
 	}
 }
 
-func (c *Tracker) OnReport(hostID uint64, r peer.CopyReport, term, leaderApplied uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.shardLocked(r.Shard)
+func (t *Tracker) OnReport(hostID uint64, r peer.CopyReport, term, leaderApplied uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.shardLocked(r.Shard)
 	st, ok := s.replicas[r.Replica]
 	if !ok {
 		st = &follower{}
@@ -145,10 +145,10 @@ func (c *Tracker) OnReport(hostID uint64, r peer.CopyReport, term, leaderApplied
 
 // onPiggyback takes what a replica has told beside a Raft message (marks.go). It counts only while its host's stream of reports is
 // open: else nothing would tell of its end.
-func (c *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s, ok := c.shards[r.Shard]
+func (t *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s, ok := t.shards[r.Shard]
 	if !ok {
 		return
 	}
@@ -160,8 +160,8 @@ func (c *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
 
 // updateLocked takes up a report. Reports come by two ways and may overtake one another: none takes back what another of its term, or of a
 // later one, has told, but for one that says that the log does not count (term 0).
-func (st *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
-	if was := st.report; r.Term != 0 && r.Term <= was.Term {
+func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
+	if was := f.report; r.Term != 0 && r.Term <= was.Term {
 		if r.Term < was.Term || r.Durable < was.Durable {
 			r.Term, r.Durable = was.Term, was.Durable
 		}
@@ -169,29 +169,29 @@ func (st *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) 
 	}
 	// Only a longer log is progress: a replica that takes no entries still answers, and would hold up the witness.
 	now := time.Now()
-	if !st.inSync || r.Term != st.report.Term || r.Durable > st.report.Durable {
-		st.at = now
+	if !f.inSync || r.Term != f.report.Term || r.Durable > f.report.Durable {
+		f.at = now
 	}
-	st.report = r
-	if !st.inSync {
+	f.report = r
+	if !f.inSync {
 		// A replica that took long to reach its mark is behind by all that was written meanwhile. In sync, it would
 		// hold up the witness, and so every commit, until it had that too. It gets a new mark instead.
-		slow := r.Applied >= st.rejoin && now.Sub(st.askedAt) > CopyTimeout && !covers(r, term, leaderApplied)
-		if st.rejoin == 0 || slow {
-			st.rejoin, st.askedAt = max(leaderApplied, 1), now
+		slow := r.Applied >= f.rejoin && now.Sub(f.askedAt) > CopyTimeout && !covers(r, term, leaderApplied)
+		if f.rejoin == 0 || slow {
+			f.rejoin, f.askedAt = max(leaderApplied, 1), now
 		}
 		// The catalog, which is in memory, reports no applied index.
-		if st.inSync = r.Applied >= st.rejoin || r.Shard == catalog.ShardID && covers(r, term, st.rejoin); st.inSync {
-			st.rejoin = 0
+		if f.inSync = r.Applied >= f.rejoin || r.Shard == catalog.ShardID && covers(r, term, f.rejoin); f.inSync {
+			f.rejoin = 0
 		}
 	}
 }
 
 // OnDisconnect puts a host's replicas out of sync at once, because its connection has broken.
-func (c *Tracker) OnDisconnect(hostID uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, s := range c.shards {
+func (t *Tracker) OnDisconnect(hostID uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.shards {
 		for _, st := range s.replicas {
 			if st.host == hostID {
 				if st.connected && time.Now().Before(s.expectedUntil) {
@@ -206,62 +206,62 @@ func (c *Tracker) OnDisconnect(hostID uint64) {
 }
 
 // Forget drops what is known of a shard; its replica on this host has stopped.
-func (c *Tracker) Forget(shard uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s, ok := c.shards[shard]; ok {
+func (t *Tracker) Forget(shard uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s, ok := t.shards[shard]; ok {
 		s.signalLocked()
-		delete(c.shards, shard)
+		delete(t.shards, shard)
 	}
 }
 
 // DropReplica forgets what a replica that is out of its shard reported.
-func (c *Tracker) DropReplica(shard, replica uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s, ok := c.shards[shard]; ok {
+func (t *Tracker) DropReplica(shard, replica uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s, ok := t.shards[shard]; ok {
 		delete(s.replicas, replica)
 		s.signalLocked()
 	}
 }
 
 // SetStandings takes the standings of all shards.
-func (c *Tracker) SetStandings(table map[uint64]quarantine.Shard) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.standingsOf = table
+func (t *Tracker) SetStandings(table map[uint64]quarantine.Shard) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.standingsOf = table
 }
 
 // SetSilentHosts takes the hosts that were heard once, and that are silent now or cut off from Raft.
-func (c *Tracker) SetSilentHosts(hosts map[uint64]bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.silent = hosts
+func (t *Tracker) SetSilentHosts(hosts map[uint64]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.silent = hosts
 }
 
 // SetSlowHosts takes the hosts that are slow.
-func (c *Tracker) SetSlowHosts(hosts map[uint64]bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if maps.Equal(hosts, c.slow) {
+func (t *Tracker) SetSlowHosts(hosts map[uint64]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if maps.Equal(hosts, t.slow) {
 		return
 	}
-	c.slow = hosts
-	for _, s := range c.shards {
+	t.slow = hosts
+	for _, s := range t.shards {
 		s.signalLocked()
 	}
 }
 
 // skippedLocked returns the hosts for whose copies a shard does not wait. A slow follower would otherwise cost each
 // publish more than a dead one does.
-func (c *Tracker) skippedLocked(shard uint64) map[uint64]bool {
-	if len(c.slow) == 0 {
+func (t *Tracker) skippedLocked(shard uint64) map[uint64]bool {
+	if len(t.slow) == 0 {
 		return nil
 	}
-	if options, ok := c.roster.Catalog().OptionsOf(shard); !ok || options.Durability == queue.DurabilityStrict {
+	if options, ok := t.roster.Catalog().OptionsOf(shard); !ok || options.Durability == queue.DurabilityStrict {
 		return nil
 	}
-	return c.slow
+	return t.slow
 }
 
 // covers says whether a report counts for an index under the leader's term.
@@ -271,15 +271,15 @@ func covers(r peer.CopyReport, term, index uint64) bool {
 
 // count counts the disks beside this host's that hold an index, and those that may yet. Those of a new shard may, unless only replicas that are in
 // sync are asked for.
-func (c *Tracker) count(shard, term, index uint64, synced bool) (have, may int, changed <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.shardLocked(shard)
+func (t *Tracker) count(shard, term, index uint64, synced bool) (have, may int, changed <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.shardLocked(shard)
 	var barred quarantine.Shard
 	if !synced {
-		barred = c.standingsOf[shard]
+		barred = t.standingsOf[shard]
 	}
-	have, may = s.countLocked(term, index, barred, c.skippedLocked(shard))
+	have, may = s.countLocked(term, index, barred, t.skippedLocked(shard))
 	if !synced && time.Now().Before(s.expectedUntil) {
 		may = max(may, s.expected-have)
 	}
@@ -300,10 +300,10 @@ func (s *shardProgress) countLocked(term, index uint64, barred quarantine.Shard,
 }
 
 // expire puts the replicas out of sync that have made no progress for copyTimeout on an index that waits for them.
-func (c *Tracker) expire(shard, term, index uint64, since time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.shardLocked(shard)
+func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.shardLocked(shard)
 	for _, st := range s.replicas {
 		progress := st.at
 		if since.After(progress) {
@@ -318,13 +318,13 @@ func (c *Tracker) expire(shard, term, index uint64, since time.Time) {
 
 // FollowersInSync counts the other full replicas that are in sync and have all that a witness has: those that can lead when this
 // host is lost. One that comes back counts when it has caught up with what the witness was told without it.
-func (c *Tracker) FollowersInSync(shard uint64) (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s, ok := c.shards[shard]; ok {
+func (t *Tracker) FollowersInSync(shard uint64) (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s, ok := t.shards[shard]; ok {
 		for id, st := range s.replicas {
-			barred := c.standingsOf[shard].Of(queue.ReplicaID(id)).Quarantined
-			if st.inSync && !barred && !c.silent[st.host] && covers(st.report, s.witnessTerm, s.witnessIndex) {
+			barred := t.standingsOf[shard].Of(queue.ReplicaID(id)).Quarantined
+			if st.inSync && !barred && !t.silent[st.host] && covers(st.report, s.witnessTerm, s.witnessIndex) {
 				n++
 			}
 		}
@@ -333,17 +333,17 @@ func (c *Tracker) FollowersInSync(shard uint64) (n int) {
 }
 
 // IsInSync says whether another full replica reports its disk, and is in sync.
-func (c *Tracker) IsInSync(shard, replica uint64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s, ok := c.shards[shard]
+func (t *Tracker) IsInSync(shard, replica uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s, ok := t.shards[shard]
 	return ok && s.replicas[replica] != nil && s.replicas[replica].connected && s.replicas[replica].inSync
 }
 
 // FollowersNeeded is how many full followers must have an entry before its publish is answered; 0: all that can. Only a settled
 // shard of full voters has followers to spare.
-func (c *Tracker) FollowersNeeded(shard uint64) int {
-	p, _ := c.roster.Placement(shard)
+func (t *Tracker) FollowersNeeded(shard uint64) int {
+	p, _ := t.roster.Placement(shard)
 	voters := 0
 	for _, r := range p.Replicas {
 		switch {
@@ -354,7 +354,7 @@ func (c *Tracker) FollowersNeeded(shard uint64) int {
 			voters++
 		}
 	}
-	if shard == catalog.ShardID || len(c.standings.Of(shard)) > 0 {
+	if shard == catalog.ShardID || len(t.standings.Of(shard)) > 0 {
 		return 0
 	}
 	return voters / 2

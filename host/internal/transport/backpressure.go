@@ -14,16 +14,16 @@ import (
 )
 
 // filterMessages drops the arriving messages that the engine must not get.
-func (t *Factory) filterMessages(next raftio.MessageHandler) raftio.MessageHandler {
+func (f *Factory) filterMessages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
-		if !t.admitBatch(batch) {
+		if !f.admitBatch(batch) {
 			return
 		}
 		kept := batch.Requests[:0]
 		for i := range batch.Requests {
 			m := &batch.Requests[i]
-			if t.fitsLog(m) && t.Sender.admits(m) && t.engine.Sender().Received(m) && t.takesEntries(m) {
-				t.elections.Received(m)
+			if f.fitsLog(m) && f.Sender.admits(m) && f.engine.Sender().Received(m) && f.takesEntries(m) {
+				f.elections.Received(m)
 				kept = append(kept, *m)
 			}
 		}
@@ -44,15 +44,15 @@ var backpressures = engine.NewSlot[backpressure]()
 
 // takesEntries is false for a Replicate message to a follower that cannot take more now. Empty messages are refused
 // too: their rejection would make the leader send the entries again. Heartbeats go on.
-func (t *Factory) takesEntries(m *raftpb.Message) bool {
+func (f *Factory) takesEntries(m *raftpb.Message) bool {
 	if m.Type != raftpb.Replicate || m.ShardID == catalog.ShardID {
 		return true
 	}
-	run, ok := t.engine.Replica(m.ShardID)
+	run, ok := f.engine.Replica(m.ShardID)
 	if !ok || run.Witness || uint64(run.ID) != m.To {
 		return true
 	}
-	return t.hasRoomFor(run, m) && t.hasMemoryFor(run, m)
+	return f.hasRoomFor(run, m) && f.hasMemoryFor(run, m)
 }
 
 // bulkBytes is the size from which a message of committed entries counts as catching up.
@@ -60,7 +60,7 @@ const bulkBytes = 64 << 10
 
 // hasRoomFor keeps the entries that a replica has missed from filling the disk. New entries need no such test: the
 // leader refuses publishes while this disk is nearly full.
-func (t *Factory) hasRoomFor(run *engine.Replica, m *raftpb.Message) bool {
+func (f *Factory) hasRoomFor(run *engine.Replica, m *raftpb.Message) bool {
 	bytes := backpressures.Of(run).refused.Load()
 	if bytes == 0 && lastOf(m) <= m.Commit {
 		bytes = raftpb.GetEntrySliceSize(m.Entries)
@@ -68,24 +68,24 @@ func (t *Factory) hasRoomFor(run *engine.Replica, m *raftpb.Message) bool {
 	if bytes < bulkBytes {
 		return true
 	}
-	err := t.disk.CatchUp(bytes)
+	err := f.disk.CatchUp(bytes)
 	if err == nil {
 		backpressures.Of(run).refused.Store(0)
 		return true
 	}
 	backpressures.Of(run).refused.Store(bytes)
 	if backpressures.Of(run).roomWarning.Due() {
-		t.Log.Warn("a replica has no room for the entries that it has missed, and waits",
+		f.Log.Warn("a replica has no room for the entries that it has missed, and waits",
 			event.Is("no-room"), zap.Uint64("shard", run.Shard), zap.Error(err))
 	}
 	return false
 }
 
 // hasMemoryFor bounds what waits for a follower's apply.
-func (t *Factory) hasMemoryFor(run *engine.Replica, m *raftpb.Message) bool {
-	admitted := t.engine.AdmitEntries(run, m)
+func (f *Factory) hasMemoryFor(run *engine.Replica, m *raftpb.Message) bool {
+	admitted := f.engine.AdmitEntries(run, m)
 	if !admitted && backpressures.Of(run).applyWarning.Due() {
-		t.Log.Warn("a follower takes no more entries until it has applied those it has: check this host's disk and CPU",
+		f.Log.Warn("a follower takes no more entries until it has applied those it has: check this host's disk and CPU",
 			event.Is("apply-behind"), zap.Uint64("shard", run.Shard), zap.Uint64("applied", run.Applied()))
 	}
 	return admitted

@@ -115,52 +115,52 @@ type fleetFilter struct {
 }
 
 // logDue says whether a line is due in the log.
-func (g *fleetFilter) logDue() bool {
-	now, last := time.Now().UnixNano(), g.loggedAt.Load()
-	return now-last >= int64(foreignLogEvery) && g.loggedAt.CompareAndSwap(last, now)
+func (f *fleetFilter) logDue() bool {
+	now, last := time.Now().UnixNano(), f.loggedAt.Load()
+	return now-last >= int64(foreignLogEvery) && f.loggedAt.CompareAndSwap(last, now)
 }
 
-func (g *fleetFilter) logForeign(from, fleet string) {
-	if !g.logDue() {
+func (f *fleetFilter) logForeign(from, fleet string) {
+	if !f.logDue() {
 		return
 	}
-	g.log.Error("Raft messages of another fleet are refused: a host of that fleet has been given this host's address, or this one another fleet's data directory", event.Is("foreign-messages"),
-		zap.String("from", from), zap.String("fleet", fleet), zap.String("own", g.fleet()))
+	f.log.Error("Raft messages of another fleet are refused: a host of that fleet has been given this host's address, or this one another fleet's data directory", event.Is("foreign-messages"),
+		zap.String("from", from), zap.String("fleet", fleet), zap.String("own", f.fleet()))
 }
 
 // screen is a raftnet.Screen.
-func (g *fleetFilter) screen(batch raftpb.MessageBatch) bool {
+func (f *fleetFilter) screen(batch raftpb.MessageBatch) bool {
 	source, fleet := splitSource(batch.SourceAddress)
-	if own := g.fleet(); fleet != "" && own != "" && fleet != own {
-		g.logForeign(source, fleet)
+	if own := f.fleet(); fleet != "" && own != "" && fleet != own {
+		f.logForeign(source, fleet)
 		return false
 	}
-	if len(batch.Requests) != 1 || !quiesce.IsHostHeartbeat(&batch.Requests[0]) || batch.Requests[0].To == g.self {
+	if len(batch.Requests) != 1 || !quiesce.IsHostHeartbeat(&batch.Requests[0]) || batch.Requests[0].To == f.self {
 		return true
 	}
-	if g.logDue() {
-		g.log.Error("Raft messages for another host are refused: that host's address leads to this host",
+	if f.logDue() {
+		f.log.Error("Raft messages for another host are refused: that host's address leads to this host",
 			event.Is("foreign-messages"), zap.String("from", source), zap.Uint64("for", batch.Requests[0].To))
 	}
 	return false
 }
 
 // messages takes the fleet off the batches that have passed the screen.
-func (g *fleetFilter) messages(next raftio.MessageHandler) raftio.MessageHandler {
+func (f *fleetFilter) messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		batch.SourceAddress, _ = splitSource(batch.SourceAddress)
 		next(batch)
 	}
 }
 
-func (g *fleetFilter) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
+func (f *fleetFilter) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
-		if chunk.DeploymentId != g.deployment {
-			if own := deploymentOf(g.fleet()); own != 0 && chunk.DeploymentId != own {
-				g.logForeign("shard "+strconv.FormatUint(chunk.ShardID, 10)+" replica "+strconv.FormatUint(chunk.From, 10), strconv.FormatUint(chunk.DeploymentId, 16))
+		if chunk.DeploymentId != f.deployment {
+			if own := deploymentOf(f.fleet()); own != 0 && chunk.DeploymentId != own {
+				f.logForeign("shard "+strconv.FormatUint(chunk.ShardID, 10)+" replica "+strconv.FormatUint(chunk.From, 10), strconv.FormatUint(chunk.DeploymentId, 16))
 				return false
 			}
-			chunk.DeploymentId = g.deployment
+			chunk.DeploymentId = f.deployment
 		}
 		return next(chunk)
 	}

@@ -13,25 +13,25 @@ import (
 
 // admitBatch waits until the sender has had the chance to find this directory outdated, and says whether the engine
 // may get the batch.
-func (t *Factory) admitBatch(batch raftpb.MessageBatch) bool {
+func (f *Factory) admitBatch(batch raftpb.MessageBatch) bool {
 	from, err := engine.ParseTarget(batch.SourceAddress)
 	isPulse := len(batch.Requests) == 1 && batch.Requests[0].Type == raftpb.Ping
-	for err == nil && !t.lineage.Gate.Admits(from, time.Now()) && !isPulse && t.roster.FleetName() != "" &&
-		!t.Tasks.Stopped() {
-		task.Pause(t.Tasks.Context(), gatePoll)
+	for err == nil && !f.lineage.Gate.Admits(from, time.Now()) && !isPulse && f.roster.FleetName() != "" &&
+		!f.Tasks.Stopped() {
+		task.Pause(f.Tasks.Context(), gatePoll)
 	}
-	return t.lineage.Outdated() == ""
+	return f.lineage.Outdated() == ""
 }
 
 // fitsLog is false for a heartbeat that commits beyond the replica's log, at which the engine would panic. A leader
 // commits only up to what this replica has acknowledged, and a committed entry is never replaced. So the log has lost
 // entries. The engine limits the commit of every other message by itself.
-func (t *Factory) fitsLog(m *raftpb.Message) bool {
-	l := t.engine.RaftLog()
+func (f *Factory) fitsLog(m *raftpb.Message) bool {
+	l := f.engine.RaftLog()
 	if m.Type != raftpb.Heartbeat || m.Commit == 0 || l == nil {
 		return true
 	}
-	if run, ok := t.engine.Replica(m.ShardID); ok {
+	if run, ok := f.engine.Replica(m.ShardID); ok {
 		if run := run; uint64(run.ID) == m.To && m.Commit <= run.Applied() {
 			return true // without the log's lock
 		}
@@ -41,8 +41,8 @@ func (t *Factory) fitsLog(m *raftpb.Message) bool {
 	if m.Commit <= last {
 		return true
 	}
-	if rec := t.journal.Get(datadir.ReplicaKey{Shard: m.ShardID, Replica: m.To}); known && !rec.Lost && !rec.Removing {
-		t.lineage.Condemn(fmt.Sprintf("its replica of shard %d has acknowledged entry %d, and its log ends at %d",
+	if rec := f.journal.Get(datadir.ReplicaKey{Shard: m.ShardID, Replica: m.To}); known && !rec.Lost && !rec.Removing {
+		f.lineage.Condemn(fmt.Sprintf("its replica of shard %d has acknowledged entry %d, and its log ends at %d",
 			m.ShardID, m.Commit, last))
 	}
 	return false

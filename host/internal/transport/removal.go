@@ -13,16 +13,16 @@ import (
 // replica that is left, and would refuse it every vote. So the replica gets its removal only once that is committed.
 
 // withoutEarlyRemovals returns the messages that may leave. Raft sends the entries of a dropped Replicate again.
-func (t *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Message {
+func (f *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Message {
 	if !slices.ContainsFunc(messages, removesReceiver) {
 		return messages
 	}
 	return slices.DeleteFunc(slices.Clone(messages), func(m raftpb.Message) bool {
-		p, _ := t.roster.Placement(m.ShardID)
+		p, _ := f.roster.Placement(m.ShardID)
 		if !removesReceiver(m) || !isQuorumWithWitness(p, m.To) {
 			return false
 		}
-		t.tracker.DropReplica(m.ShardID, m.To) // Or the witness would wait until the replica has the entry.
+		f.tracker.DropReplica(m.ShardID, m.To) // Or the witness would wait until the replica has the entry.
 		return true
 	})
 }

@@ -116,50 +116,50 @@ func New(e *env.Env, o Options) *Factory {
 }
 
 // Create implements config.TransportFactory.
-func (t *Factory) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
-	t.engine.Connect(requests, nhc.GetDeploymentID())
-	gate := &fleetFilter{self: t.HostID, fleet: t.roster.FleetName, deployment: nhc.GetDeploymentID(), log: t.Log}
-	requests = gate.messages(t.tracker.Messages(t.filterMessages(t.waker.Messages(t.quiescer.Messages(requests)))))
-	chunks = gate.chunks(t.Receiver.Chunks(t.tracker.Chunks(chunks)))
+func (f *Factory) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
+	f.engine.Connect(requests, nhc.GetDeploymentID())
+	gate := &fleetFilter{self: f.HostID, fleet: f.roster.FleetName, deployment: nhc.GetDeploymentID(), log: f.Log}
+	requests = gate.messages(f.tracker.Messages(f.filterMessages(f.waker.Messages(f.quiescer.Messages(requests)))))
+	chunks = gate.chunks(f.Receiver.Chunks(f.tracker.Chunks(chunks)))
 	var wire interface {
 		raftnet.Wire
 		LimitStreams(n int)
 	}
-	if t.cfg.TLS == nil {
-		wire = raftnet.NewPlain(nhc.GetListenAddress(), t.Log, requests, chunks)
+	if f.cfg.TLS == nil {
+		wire = raftnet.NewPlain(nhc.GetListenAddress(), f.Log, requests, chunks)
 	} else {
 		wire = raftnet.New(raftnet.Options{
-			Listen: nhc.GetListenAddress(), TLS: t.cfg.TLS, Logger: t.Log,
-			CheckSource: t.certificates.checkSource, CheckTarget: t.certificates.checkTarget,
+			Listen: nhc.GetListenAddress(), TLS: f.cfg.TLS, Logger: f.Log,
+			CheckSource: f.certificates.checkSource, CheckTarget: f.certificates.checkTarget,
 		}, requests, chunks)
 	}
 	wire.SetScreen(gate.screen)
 	// There is always room for the states of two hosts, so that none waits in a fleet of three.
-	wire.LimitStreams(max(t.cfg.StateWorkers/2, 2*SnapshotsAtOnce))
+	wire.LimitStreams(max(f.cfg.StateWorkers/2, 2*SnapshotsAtOnce))
 	var under raftio.ITransport = wire
-	if t.cfg.Faults != nil {
-		under = t.cfg.Faults.Raft(t.HostID, under, t.roster.Book().HostAt)
+	if f.cfg.Faults != nil {
+		under = f.cfg.Faults.Raft(f.HostID, under, f.roster.Book().HostAt)
 	}
-	under = &fleetIDTransport{under, t.roster.FleetName}
-	under = &greeting{under, t.roster.Book().OnlyHostAt, t.quiescer.Heartbeats.Batch}
-	under = t.tracker.Transport(under)
-	under = &reconnecting{ITransport: under, ctx: t.Tasks.Context(), process: t.processAt}
-	t.quiescer.Heartbeats.SetTransport(under, nhc.GetDeploymentID())
-	under = t.engine.Sender().Transport(under)
-	under = &snapshotTransport{under, t.Sender}
-	under = &witnessTransport{ITransport: under, transport: t}
-	return &redialing{ITransport: under, ctx: t.Tasks.Context(), process: t.processAt, now: time.Now, log: t.Log}
+	under = &fleetIDTransport{under, f.roster.FleetName}
+	under = &greeting{under, f.roster.Book().OnlyHostAt, f.quiescer.Heartbeats.Batch}
+	under = f.tracker.Transport(under)
+	under = &reconnecting{ITransport: under, ctx: f.Tasks.Context(), process: f.processAt}
+	f.quiescer.Heartbeats.SetTransport(under, nhc.GetDeploymentID())
+	under = f.engine.Sender().Transport(under)
+	under = &snapshotTransport{under, f.Sender}
+	under = &witnessTransport{ITransport: under, transport: f}
+	return &redialing{ITransport: under, ctx: f.Tasks.Context(), process: f.processAt, now: time.Now, log: f.Log}
 }
 
 // Validate implements config.TransportFactory.
-func (t *Factory) Validate(address string) bool { return CheckAddress(0, "Raft", address) == nil }
+func (f *Factory) Validate(address string) bool { return CheckAddress(0, "Raft", address) == nil }
 
 // processAt names the process that has last reported from a Raft address; 0: none has. The name also changes when the
 // host is found again after its address has led elsewhere, so that all connections are dialled anew.
-func (t *Factory) processAt(address string) uint64 {
-	id, ok := t.roster.Book().HostAt(address)
+func (f *Factory) processAt(address string) uint64 {
+	id, ok := f.roster.Book().HostAt(address)
 	if !ok {
 		return 0
 	}
-	return t.peers.Process(id) + t.peers.Detours(id)
+	return f.peers.Process(id) + f.peers.Detours(id)
 }

@@ -18,9 +18,9 @@ import (
 // sends it again: after a power loss the voter would use that term for other entries, which the follower could not
 // tell from those that it has. A lone voter's commit index is limited to its disk, or the follower would apply an entry
 // whose index goes to another entry.
-func (t *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
+func (f *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 	unsaved := func(m raftpb.Message) bool {
-		return m.Type == raftpb.Replicate && m.Term > t.engine.SavedTerm(m.ShardID)
+		return m.Type == raftpb.Replicate && m.Term > f.engine.SavedTerm(m.ShardID)
 	}
 	if slices.ContainsFunc(messages, unsaved) {
 		messages = slices.DeleteFunc(slices.Clone(messages), unsaved)
@@ -30,8 +30,8 @@ func (t *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 		if m.Type != raftpb.Replicate {
 			continue
 		}
-		if p, ok := t.roster.Placement(m.ShardID); ok && p.Alone() {
-			m.Commit = min(m.Commit, t.engine.Durable(m.ShardID))
+		if p, ok := f.roster.Placement(m.ShardID); ok && p.Alone() {
+			m.Commit = min(m.Commit, f.engine.Durable(m.ShardID))
 		}
 	}
 	return messages
@@ -39,20 +39,20 @@ func (t *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 
 // trySendToWitness says whether a Replicate may go to a witness now. A witness that is ahead of the leader's disk would refuse
 // the leader its vote after a power loss, and no other replica may have the entries.
-func (t *Factory) trySendToWitness(m *raftpb.Message) bool {
-	return t.nextSave(m) == nil && t.tracker.TrySendToWitness(m.ShardID, m.Term, lastOf(m))
+func (f *Factory) trySendToWitness(m *raftpb.Message) bool {
+	return f.nextSave(m) == nil && f.tracker.TrySendToWitness(m.ShardID, m.Term, lastOf(m))
 }
 
 // nextSave returns nil once this host has saved a message's entries, and else a channel that its next save closes.
-func (t *Factory) nextSave(m *raftpb.Message) <-chan struct{} {
-	if run, ok := t.engine.Replica(m.ShardID); ok {
+func (f *Factory) nextSave(m *raftpb.Message) <-chan struct{} {
+	if run, ok := f.engine.Replica(m.ShardID); ok {
 		return run.NextSave(lastOf(m), m.Term)
 	}
 	return nil
 }
 
-func (t *Factory) awaitSaved(ctx context.Context, m *raftpb.Message) {
-	for saved := t.nextSave(m); saved != nil && ctx.Err() == nil; saved = t.nextSave(m) {
+func (f *Factory) awaitSaved(ctx context.Context, m *raftpb.Message) {
+	for saved := f.nextSave(m); saved != nil && ctx.Err() == nil; saved = f.nextSave(m) {
 		select {
 		case <-saved:
 		case <-time.After(tracker.CopyTimeout): // The replica may have stopped.

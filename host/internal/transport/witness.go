@@ -111,8 +111,8 @@ func (c *witnessConn) hold(batch raftpb.MessageBatch) (rest []raftpb.Message, so
 }
 
 // toWitness says whether a message goes to a witness.
-func (t *Factory) toWitness(m *raftpb.Message) bool {
-	p, ok := t.roster.Placement(m.ShardID)
+func (f *Factory) toWitness(m *raftpb.Message) bool {
+	p, ok := f.roster.Placement(m.ShardID)
 	if !ok {
 		return false
 	}
