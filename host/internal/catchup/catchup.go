@@ -29,15 +29,15 @@ import (
 )
 
 const (
-	// checkEvery is how often a host looks at fetches and holds. A host without any rests.
+	// checkEvery is how often the Manager checks its jobs and pins, while it has any.
 	checkEvery = 50 * time.Millisecond
 	// fetchSilence is how long the fetches of a silent host still count.
 	fetchSilence = 10 * time.Second
-	// probeTicks bounds the time from one placeholder of a leader to the next.
+	// probeTicks is the most ticks that pass between two of a leader's attempts to send a follower a snapshot.
 	probeTicks = 20
 )
 
-// Manager runs this host's fetches, and holds its logs for the fetches of all hosts (DESIGN.md).
+// Manager runs this host's fetches, and pins this host's logs for the fetches of all hosts.
 type Manager struct {
 	*env.Env
 	engine      *engine.Engine
@@ -59,8 +59,9 @@ type Manager struct {
 	pins  *logpin.Table
 	wake  task.Signal
 	slots chan struct{} // a token for each fetch that runs
-	jobs  sync.Map      // shard → *fetchJob; only run adds to it
-	// healedOnce holds the replicas whose damage was healed in place. Further damage gets a rebuild.
+	jobs  sync.Map      // shard → *job; only Run adds to it
+	// healedOnce holds the replicas whose damage was healed in place. A replica that is damaged again is rebuilt
+	// instead.
 	healedOnce sync.Map
 
 	fetched, healed, givenUp atomic.Uint64
@@ -90,15 +91,16 @@ type Options struct {
 func New(e *env.Env, o Options) *Manager {
 	s := o.Storage
 	return &Manager{
-		Env: e, engine: o.Engine, disk: s.Disk, journal: s.Journal, verdicts: s.Verdicts, store: s.Store, peers: o.Peers,
-		roster: o.Roster, standings: o.Standings, transfer: o.Transfer, outbound: o.Snapshots, failures: o.Failures,
-		isolation: o.Isolation, runner: o.Runner, fetcher: o.Fetcher, onInstalled: o.OnInstalled, pins: o.Pins,
-		wake: o.Wake, slots: make(chan struct{}, transport.SnapshotsAtOnce),
+		Env: e, engine: o.Engine, disk: s.Disk, journal: s.Journal, verdicts: s.Verdicts, store: s.Store,
+		peers: o.Peers, roster: o.Roster, standings: o.Standings, transfer: o.Transfer, outbound: o.Snapshots,
+		failures: o.Failures, isolation: o.Isolation, runner: o.Runner, fetcher: o.Fetcher, onInstalled: o.OnInstalled,
+		pins: o.Pins, wake: o.Wake, slots: make(chan struct{}, transport.SnapshotsAtOnce),
 	}
 }
 
 // NewPins returns the table of pinned logs for an engine that ticks every rtt. A pin outlasts the pause between two
-// probes of a follower, each of which renews it. The table is made first, because the transport and the compactor use it.
+// probes of a follower, each of which renews it. The table is made first, because the transport and the compactor use
+// it.
 func NewPins(rtt time.Duration) *logpin.Table {
 	return &logpin.Table{Lapse: 3*time.Second + probeTicks*rtt}
 }
@@ -106,13 +108,17 @@ func NewPins(rtt time.Duration) *logpin.Table {
 // Forget drops what the Manager remembers of a replica whose shard is gone.
 func (m *Manager) Forget(key datadir.ReplicaKey) { m.healedOnce.Delete(key) }
 
+// Wake makes Run check for new work now. It does not block.
 func (m *Manager) Wake() { m.wake.Notify() }
 
-// Enabled says whether this host fetches and serves states. A switch cannot write its record to a stock log.
+// Enabled reports whether this host fetches and serves states. That takes a Fetcher, a store, and TierQ's own Raft log,
+// because a swap cannot write its snapshot record to dragonboat's.
 func (m *Manager) Enabled() bool {
 	return m.fetcher != nil && m.store != nil && m.engine.RaftLog() != nil
 }
 
+// Run starts and reviews the jobs, and updates the pins, until ctx ends. It returns at once if the Manager is not
+// Enabled.
 func (m *Manager) Run(ctx context.Context) {
 	for m.Enabled() {
 		m.beginJobs()
@@ -135,7 +141,7 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// beginJobs gives a job to each replica of this host that is invited, or is to be healed.
+// beginJobs starts a job for each replica of this host that its leader has invited to fetch, or that needs a heal.
 func (m *Manager) beginJobs() {
 	for _, s := range m.isolation.Reports() {
 		m.begin(datadir.ReplicaKey{Shard: s.Shard, Replica: s.Replica})
@@ -169,7 +175,7 @@ func (m *Manager) begin(key datadir.ReplicaKey) {
 	})
 }
 
-// stays says whether a replica is this host's, and its data are neither lost nor being removed.
+// stays reports whether a replica is this host's, and its data are neither lost nor being removed.
 func (m *Manager) stays(key datadir.ReplicaKey) bool {
 	rec := m.journal.Get(key)
 	return key.Replica != 0 && m.roster.Present(key.Shard) == key && !rec.Lost && !rec.Removing
@@ -179,7 +185,8 @@ func (m *Manager) needsHeal(key datadir.ReplicaKey) bool {
 	return m.verdicts.Get(key).Heal || m.failures.IsDamaged(key.Shard)
 }
 
-// invitation returns the leader's invitation of a replica of this host, unless the leader's log reaches the replica.
+// invitation returns the leader's invitation to fetch, for a replica of this host. It returns false if there is none,
+// or if the leader's log still has the entries that the replica needs.
 func (m *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
 	_, leader, _, _ := m.roster.Leader(key.Shard)
 	told, age := m.peers.CatchUp(leader)
@@ -192,7 +199,7 @@ func (m *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
 	return peer.Invitation{}, false
 }
 
-// isCaughtUp says whether this host's replica has applied all that its leader last reported.
+// isCaughtUp reports whether this host's replica has applied all that its leader last reported.
 func (m *Manager) isCaughtUp(shard uint64) bool {
 	run, err := m.engine.FullReplica(shard)
 	_, leader, _, _ := m.roster.Leader(shard)
@@ -200,6 +207,7 @@ func (m *Manager) isCaughtUp(shard uint64) bool {
 	return err == nil && (leader == m.HostID || told && run.Applied() >= max(report.Applied, 1))
 }
 
+// UpdatePins pins the logs that the given fetches will replay, and ends the pins that have exceeded a limit.
 func (m *Manager) UpdatePins(all []peer.FetchReport) {
 	var fetches []logpin.Fetch
 	heldLogs := map[uint64]int64{}
@@ -223,7 +231,7 @@ func (m *Manager) UpdatePins(all []peer.FetchReport) {
 	spare, left := m.disk.Spare(), m.disk.LogBound().HeldBytes()
 	for _, bytes := range heldLogs {
 		if left -= bytes; left < 0 {
-			spare = 0 // ends the holds whose logs have grown
+			spare = 0 // This ends the pins whose logs have grown.
 		}
 	}
 	for key, s := range m.pins.Update(fetches, spare, time.Now()) {
@@ -236,7 +244,7 @@ func (m *Manager) UpdatePins(all []peer.FetchReport) {
 	}
 }
 
-// dropStages frees the stages that no fetch will use, and returns how many stages there were.
+// dropStages deletes the staged data that no fetch will use, and returns how many stages there were.
 func (m *Manager) dropStages() int {
 	staged := m.store.Staged()
 	for _, shard := range staged {
@@ -257,14 +265,14 @@ func (m *Manager) dropStage(shard uint64) {
 	}
 }
 
-// OnSnapshotChunk ends the fetch of a shard whose leader sends the whole state.
+// OnSnapshotChunk cancels a shard's fetch, because its leader is sending a Raft snapshot.
 func (m *Manager) OnSnapshotChunk(shard uint64) {
 	if j, ok := m.jobs.Load(shard); ok {
 		j.(*job).cancel(errStreamed)
 	}
 }
 
-// Report returns what this host tells the others.
+// Report returns this host's fetches, and its leaders' invitations to fetch, for the other hosts.
 func (m *Manager) Report() peer.CatchUp {
 	out := peer.CatchUp{Able: m.Enabled()}
 	m.jobs.Range(func(_, j any) bool {
@@ -290,7 +298,7 @@ func (m *Manager) reportOf(hostID uint64) (told peer.CatchUp, age time.Duration)
 	return m.peers.CatchUp(hostID)
 }
 
-// HealsInPlace says whether a wrong or damaged replica is left to its own host, and is not rebuilt.
+// HealsInPlace reports whether a wrong or damaged replica's own host will heal it, so that no rebuild is needed.
 func (m *Manager) HealsInPlace(shard uint64, id queue.ReplicaID) bool {
 	hostID, _ := m.roster.HostOf(shard, id)
 	told, _ := m.reportOf(hostID)
@@ -299,7 +307,7 @@ func (m *Manager) HealsInPlace(shard uint64, id queue.ReplicaID) bool {
 	})
 }
 
-// Fetches implements RaftHost.Fetches.
+// Fetches returns the fetches of the whole fleet, as their hosts last reported them, sorted by shard and host.
 func (m *Manager) Fetches() (all []peer.FetchReport) {
 	for _, host := range m.roster.Catalog().Hosts() {
 		if told, age := m.reportOf(host.ID); age < fetchSilence {
@@ -312,17 +320,17 @@ func (m *Manager) Fetches() (all []peer.FetchReport) {
 	return all
 }
 
-// Stats are a host's numbers for metrics.
+// Stats counts a host's fetches, streamed snapshots and pinned logs, for metrics.
 type Stats struct {
 	// Fetched, Healed and GivenUp count how this host's fetches have ended.
 	Fetched, Healed, GivenUp uint64
-	// StreamedBytes counts the whole states of queues that this host has sent through Raft.
+	// StreamedBytes is the size of the snapshots of queues that this host has sent through Raft.
 	StreamedBytes uint64
-	// Holds is the number of replicas for which this host keeps a log now.
+	// Holds is the number of replicas for which this host has pinned a log now.
 	Holds int
 }
 
-// Stats implements RaftHost.CatchUpStats.
+// Stats returns the present counts.
 func (m *Manager) Stats() Stats {
 	s := Stats{Fetched: m.fetched.Load(), Healed: m.healed.Load(), GivenUp: m.givenUp.Load(),
 		StreamedBytes: m.outbound.SentBytes()}

@@ -8,4 +8,6 @@
 //
 // The transfer itself is the job of a [Fetcher], which package node builds on package swarm. A job that fails falls
 // back to Raft's snapshot, or to a rebuild.
+//
+// DESIGN.md has the rules and their reasons.
 package catchup

@@ -9,7 +9,8 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Fetcher brings a shard's state from other hosts into a stage, beside Raft (DESIGN.md).
+// Fetcher copies a shard's state from other hosts into a stage, without Raft. A stage is an area of the store that
+// holds the new data until they replace the replica's state.
 type Fetcher interface {
 	// Fetch returns soon after ctx ends. After an error the stage keeps what has arrived.
 	Fetch(context.Context, FetchOrder) (Fetched, error)
@@ -20,14 +21,14 @@ type FetchOrder struct {
 	Shard, MinIndex uint64
 	// Own is the replica's present state. The caller closes it.
 	Own *store.Snapshot
-	// Stage may hold anything from earlier tries.
+	// Stage gets the fetched data. It may hold anything from earlier tries.
 	Stage *store.Stage
-	// Heal says that no record of Own may be trusted. The result is then whole.
+	// Heal says that no record of Own may be trusted. The stage must then hold the whole state.
 	Heal bool
 	// Sources returns the hosts that may serve now, the leader's host last.
 	Sources func() []uint64
-	// Room is told the bytes that are still to be written, before the first write and on the way. Fetch wraps its
-	// error.
+	// Room is called with the bytes that are still to be written, before the first write and from time to time. If it
+	// returns an error, Fetch fails and wraps that error.
 	Room func(bytes uint64) error
 	// Progress is called at least once a second while work gets done.
 	Progress func(peer.FetchProgress)
@@ -35,10 +36,11 @@ type FetchOrder struct {
 
 // Fetched describes a complete and durable stage.
 type Fetched struct {
-	// Index and Anchor are those of the listing source's RaftHost.Listing.
+	// Index and Anchor are the results of RaftHost.Listing at the host whose state was copied.
 	Index  uint64
 	Anchor []byte
-	// Whole says that the stage is the state. Otherwise the state is Own without Drop, and with the stage's keys.
+	// Whole says that the stage holds the whole state. Otherwise the new state is Own, without the keys in Drop, and
+	// with the stage's keys.
 	Whole bool
 	Drop  []store.Range
 }
@@ -48,7 +50,7 @@ func hasShard(damaged []peer.DamagedReplica, shard uint64) bool {
 }
 
 // sources returns the other hosts that may serve a shard's state, the leader's host last. unable counts the hosts that
-// only their version or their kind of log keeps from serving.
+// have a sound replica but cannot serve, because of their version or their kind of log.
 func (m *Manager) sources(shard uint64) (hosts []uint64, unable int) {
 	p, _ := m.roster.Placement(shard)
 	_, leader, _, _ := m.roster.Leader(shard)

@@ -25,23 +25,25 @@ import (
 const (
 	// fetchTries bounds the failed tries of a job. A later try reuses what an earlier try has staged.
 	fetchTries = 3
-	// fetchRetry is the pause before such a try, after which the reports say which hosts are left.
+	// fetchRetry is the pause after a failed try, which lets the reports show which sources are left.
 	fetchRetry = time.Second
-	// givenUpFor is how long a replica that has given up waits for a stream before it fetches again.
+	// givenUpFor is how long a replica that has given up waits for Raft's snapshot before it fetches again.
 	givenUpFor = time.Minute
-	// roomRetry is how often a replica without room lists again: the state may have shrunk.
+	// roomRetry is how often a replica without disk space tries again, because the state may have shrunk.
 	roomRetry = 30 * time.Second
 )
 
 var (
-	errStreamed     = errors.New("the leader streams the whole state")
-	errNotNeeded    = errors.New("the replica no longer needs the fetch")
-	errOldSources   = errors.New("no host with a sound replica can serve a fetch: it needs this version and TierQ's log")
+	errStreamed   = errors.New("the leader streams the whole state")
+	errNotNeeded  = errors.New("the replica no longer needs the fetch")
+	errOldSources = errors.New(
+		"no host with a sound replica can serve a fetch: it needs this version and TierQ's log")
 	errSuspect      = errors.New("the replica is quarantined or disputed, and no heal is granted")
 	errDamagedAgain = errors.New("the replica is damaged again after a heal: check the disk")
 )
 
-// job takes one replica of this host through wait, fetch, switch and replay.
+// job brings one replica of this host up to date. Its phases are waiting, listing, swapping and replaying, or else
+// giving up.
 type job struct {
 	m    *Manager
 	log  *zap.Logger
@@ -52,7 +54,7 @@ type job struct {
 	began     time.Time
 	status    jobStatus
 
-	// ctx ends the fetch, with the reason as its cause. A switch that has begun goes on.
+	// ctx cancels the fetch, with the reason as its cause. A swap that has begun is not cancelled.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -74,14 +76,15 @@ func (j *job) enter(phase, reason string) {
 	}
 }
 
-// needed is false once the replica has left, has changed its need of a heal, or has got on by Raft.
+// needed returns false once the replica has left its shard, has begun or ceased to need a heal, or has made progress
+// through Raft.
 func (j *job) needed() bool {
 	marks, _ := j.m.engine.LogMarks(j.key.Shard)
 	return j.m.stays(j.key) && j.heal == j.m.needsHeal(j.key) &&
 		(j.heal || max(marks.Commit, marks.Snapshot) <= j.lastEntry && !j.m.isCaughtUp(j.key.Shard))
 }
 
-// review ends a fetch that is no longer needed, or has passed a bound of this host's own hold.
+// review cancels a fetch that is no longer needed, or whose pin on this host has exceeded a limit.
 func (j *job) review() {
 	if !j.needed() {
 		j.cancel(errNotNeeded)
@@ -107,7 +110,7 @@ func (j *job) run(ctx context.Context) {
 	case ctx.Err() != nil:
 	case errors.Is(err, errNotNeeded) || !j.needed():
 		j.log.Info("a replica no longer needs its fetch", event.Is("catch-up-dropped"))
-	case j.heal && errors.Is(err, errStreamed): // the heal begins again after the install
+	case j.heal && errors.Is(err, errStreamed): // The heal begins again after the snapshot is installed.
 		j.enter(peer.PhaseWaiting, err.Error())
 		soon, cancel := context.WithTimeout(ctx, roomRetry)
 		defer cancel()
@@ -117,7 +120,8 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
-// persist tries until the replica runs on a fetched state, or cannot get such a state.
+// persist tries until the replica runs on a fetched state. It returns an error if the job is cancelled or has failed
+// too often.
 func (j *job) persist() error {
 	for failures := 0; ; {
 		err := j.try()
@@ -127,9 +131,9 @@ func (j *job) persist() error {
 			return nil
 		case j.ctx.Err() != nil:
 			return context.Cause(j.ctx)
-		case lacksRoom && j.heal: // a rebuild frees the old state first
+		case lacksRoom && j.heal: // A rebuild needs less room, because it frees the old state first.
 			return err
-		case lacksRoom: // a stream would need even more
+		case lacksRoom: // Raft's snapshot would need even more room, so the job waits.
 			j.awaitRoom(lack)
 		default:
 			if store.IsDamaged(err) {
@@ -148,7 +152,7 @@ func (j *job) awaitRoom(lack *diskspace.LackError) {
 	j.log.Warn("a replica has no room for what it must fetch, and waits", event.Is("no-room"), zap.Error(lack))
 	j.enter(peer.PhaseWaiting, lack.Error())
 	spare, since := j.m.disk.Spare(), time.Now()
-	if spare == 0 { // a stage must not keep the disk below its line
+	if spare == 0 { // The staged data must not keep the disk nearly full.
 		j.m.dropStage(j.key.Shard)
 	}
 	_ = until(j.ctx, func() bool {
@@ -156,7 +160,7 @@ func (j *job) awaitRoom(lack *diskspace.LackError) {
 	})
 }
 
-// hasSource says whether a host can serve now. It cancels a job that no host will serve.
+// hasSource reports whether some host can serve the state now. It cancels the job if waiting cannot help.
 func (j *job) hasSource() bool {
 	hosts, unable := j.m.sources(j.key.Shard)
 	standing := j.m.verdicts.Get(j.key)
@@ -201,7 +205,7 @@ func (j *job) try() error {
 	return j.swap(s)
 }
 
-// transferLead gives away the lead of a damaged replica, so that its stop costs no election.
+// transferLead transfers the leadership away from a damaged replica, so that its stop costs no election timeout.
 func (j *job) transferLead() {
 	run, err := j.m.engine.FullReplica(j.key.Shard)
 	if leader, _ := j.m.engine.OwnLeader(j.key.Shard); err != nil || leader != run.ID || run.Withheld() {
@@ -212,13 +216,14 @@ func (j *job) transferLead() {
 	}
 }
 
-// awaitPins returns an index from which the log is kept that the replica will replay.
+// awaitPins waits until the logs are pinned that the replica will replay after the swap. It returns the lowest index
+// that the fetched state may have.
 func (j *job) awaitPins() (minIndex uint64, err error) {
 	before := ^uint64(0)
 	err = until(j.ctx, func() bool {
 		i, invited := j.m.invitation(j.key)
 		applied := j.applied()
-		still := applied == before // a replica that has just started first replays its own log
+		still := applied == before // A replica that has just started first replays its own log.
 		minIndex, before = max(applied, i.HeldFrom), applied
 		if j.heal {
 			return j.m.pins.Of(logpin.Key(j.key)).Held && (!invited || i.HeldFrom != 0)
@@ -245,7 +250,8 @@ func (j *job) fetch(minIndex uint64) (s lifecycle.Swap, err error) {
 	if s.Stage, err = shard.Stage(); err != nil {
 		return s, err
 	}
-	s.Key, s.Base = j.key, j.applied() // before the snapshot: an entry in between makes the switch refuse a merge
+	// Base is read before the snapshot. If an entry is applied in between, the swap refuses the merge.
+	s.Key, s.Base = j.key, j.applied()
 	own := shard.Snapshot()
 	defer func() { _ = own.Close() }()
 	var begun atomic.Bool
@@ -299,14 +305,15 @@ func (j *job) placed(index uint64) {
 			j.m.healedOnce.Store(j.key, true)
 		}
 		j.m.failures.Forget(j.key.Shard)
-		_ = j.m.isolation.MarkUnproven(j.key, index, true) // until the mark is written, a restart heals again
+		// If the mark cannot be written, a restart only heals the replica again.
+		_ = j.m.isolation.MarkUnproven(j.key, index, true)
 	}
 	if j.m.onInstalled != nil {
 		j.m.onInstalled(j.key.Shard)
 	}
 }
 
-// replay keeps the logs held until the replica has reached its leader.
+// replay waits until the replica has caught up with its leader. The job lives until then, which keeps the logs pinned.
 func (j *job) replay(ctx context.Context) {
 	j.enter(peer.PhaseReplaying, "")
 	_ = until(ctx, func() bool {
@@ -317,7 +324,8 @@ func (j *job) replay(ctx context.Context) {
 	})
 }
 
-// giveUp asks for a stream, or for a rebuild in place of a heal.
+// giveUp reports that the fetch has failed, and waits. The leader then sends Raft's snapshot, or the replica is rebuilt
+// if it needed a heal.
 func (j *job) giveUp(ctx context.Context, why error) {
 	j.m.givenUp.Add(1)
 	j.log.Warn("a replica has abandoned its fetch: the leader streams the whole state, or the replica is rebuilt",

@@ -13,13 +13,16 @@ import (
 )
 
 const (
-	// listingScanBytes is the size of log above which a new snapshot record is cheaper than reading the entries.
+	// listingScanBytes is the size of a log above which saving a new snapshot record is cheaper than scanning the
+	// entries for the anchor.
 	listingScanBytes = 64 << 20
-	// listingPause is the time between two looks at a replica that cannot list yet.
+	// listingPause is the pause before a replica that cannot list its state yet is tried again.
 	listingPause = 20 * time.Millisecond
 )
 
-// Listing implements RaftHost.Listing.
+// Listing returns a snapshot of this host's full replica of a shard, its applied index, and the encoded anchor with
+// which another replica can swap that state in. The caller closes the snapshot. No quorum is needed. Listing waits,
+// until ctx ends, for a state that has every command up to minIndex.
 func (m *Manager) Listing(
 	ctx context.Context, shard, minIndex uint64,
 ) (s *store.Snapshot, index uint64, anchor []byte, err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// jobStatus is the report of one fetch. It is safe for concurrent use.
+// jobStatus is the progress of one job, as the other hosts and operators see it. Safe for concurrent use.
 type jobStatus struct {
 	mu     sync.Mutex
 	report peer.FetchReport
@@ -28,7 +28,7 @@ func (s *jobStatus) get() peer.FetchReport {
 	return s.report
 }
 
-// enter sets the phase, and says whether that is news.
+// enter sets the phase and its reason, and reports whether either has changed.
 func (s *jobStatus) enter(phase, reason string) bool {
 	reason = storage.CleanReason(reason)
 	s.mu.Lock()
@@ -43,7 +43,7 @@ func (s *jobStatus) enter(phase, reason string) bool {
 
 func (s *jobStatus) progress(p peer.FetchProgress) {
 	p.Sources = slices.Clone(p.Sources)
-	for i := range p.Sources { // a report with invalid UTF-8 could not be sent
+	for i := range p.Sources { // A report with invalid UTF-8 could not be sent.
 		p.Sources[i].LeftOut = storage.CleanReason(p.Sources[i].LeftOut)
 	}
 	s.mu.Lock()

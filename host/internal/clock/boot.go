@@ -11,28 +11,28 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// A machine may boot with a wrong clock, which NTP corrects a little later. The rules of this file cover the time in
-// which no other host can tell (DESIGN.md).
+// A machine may boot with a wrong clock, which NTP corrects a little later. This file has the rules for that time, if
+// no other host can be asked. They compare the clock with the last confirmed time that the host has written to disk.
 const (
-	// clockSyncWait is the time that NTP gets after a boot, and that the other hosts of a growing single server get for
-	// their first answer.
+	// clockSyncWait is the time that NTP gets to correct the clock after a boot. A single server that is growing into a
+	// fleet waits as long for the first answer of another host.
 	clockSyncWait = 2 * time.Minute
 	// clockRecordEvery is how often the confirmed time is written to the data directory.
 	clockRecordEvery = 5 * time.Minute
-	// rebootGap is how far the clock may be ahead of that record after an ordinary reboot.
+	// rebootGap is how far the clock may be ahead of the recorded time after an ordinary reboot.
 	rebootGap = 15 * time.Minute
-	// recordSlack is how far a right clock may be behind that record.
+	// recordSlack is how far a correct clock may be behind the recorded time.
 	recordSlack = time.Minute
 )
 
-// clockStart is what a clock knows of the time before this process.
+// clockStart is what a clock knows about the time before this process started.
 type clockStart struct {
-	boot     time.Duration // boot time of the process's start
+	boot     time.Duration // the time since boot at which the process started
 	recorded int64         // the last confirmed time of an earlier process, in Unix ms; 0 if there is none
 }
 
-// suspects compares the wall clock of a machine that has just booted with the record. A clock that is behind the record
-// is wrong. A clock that is far ahead is wrong, or the machine was off for that long.
+// suspects compares the wall clock of a machine that has just booted with the recorded time. A clock that is behind the
+// record is wrong. If the clock is far ahead, either it is wrong, or the machine was off for that long.
 func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool) {
 	if s.recorded == 0 || boot >= clockSyncWait {
 		return false, false
@@ -40,7 +40,7 @@ func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool
 	return wall < s.recorded-recordSlack.Milliseconds(), wall > s.recorded+rebootGap.Milliseconds()
 }
 
-// judgeAloneLocked decides about a wall clock that no other host's answer can be compared with.
+// judgeAloneLocked decides whether to refuse or confirm the wall clock while no other host answers.
 func (c *Clock) judgeAloneLocked(wall int64, now, step time.Duration) (refused, confirmed bool) {
 	single, jumped := c.single(), step.Abs() > wallStep
 	if c.confirmed {
@@ -50,7 +50,7 @@ func (c *Clock) judgeAloneLocked(wall int64, now, step time.Duration) (refused, 
 	if !single {
 		return jumped || behind, false
 	}
-	// A single server takes any step of an unconfirmed clock, because that step is most likely the correction.
+	// A single server accepts any step of an unconfirmed clock, because that step is most likely NTP's correction.
 	mayHear := c.hasOthers() && now-c.start.boot < clockSyncWait
 	return behind, !behind && !ahead && !mayHear
 }
@@ -67,7 +67,8 @@ func (c *Clock) Record(ctx context.Context, dir string, log *zap.Logger) {
 		if now == 0 || recorded-recordSlack.Milliseconds() < now && now < recorded+every {
 			continue
 		}
-		// A failed write is repeated at the next turn. Until then, the older record only makes a start more careful.
+		// A failed write is repeated after the next interval. Until then, the older record only makes a start more
+		// careful.
 		if err := datadir.WriteClock(dir, uint64(now)); err != nil {
 			log.Debug("the confirmed time is not recorded", zap.Error(err))
 		}

@@ -15,45 +15,46 @@ import (
 const (
 	// wallInterval is how often the wall clock is read again.
 	wallInterval = 10 * time.Second
-	// wallAgreement is how near the wall clock must be to the median of the reachable hosts to be taken up.
+	// wallAgreement is the greatest difference at which two wall clocks count as equal.
 	wallAgreement = 500 * time.Millisecond
-	// wallStep is the greatest step that a host takes up when no other host can be asked.
+	// wallStep is the greatest step of the wall clock that a host accepts while no other host can be asked.
 	wallStep = time.Hour
-	// skewedReads is how often it is read while it is refused or disputed.
+	// skewedReads is how often the wall clock is read while it is refused or disputed.
 	skewedReads = time.Second
 )
 
-// Clock is a host's time: boot time for what is measured, and wall time that moves with boot time and is compared
-// with the other hosts' before a step of it is taken up.
+// Clock is a host's time. Durations use boot time. Wall time is the last accepted reading of the machine's clock, plus
+// the boot time that has passed since. A step of the machine's clock therefore has no effect until it has been compared
+// with the other hosts' clocks. Safe for concurrent use.
 type Clock struct {
 	wall func() time.Time
 	boot func() time.Duration
 
-	ahead func() time.Duration // Config.Ahead
+	ahead func() time.Duration // Options.Ahead; may be nil
 
 	mu         sync.Mutex
-	accepted   int64         // unix ms that was last taken up
-	at         time.Duration // boot time of that
+	accepted   int64         // the last accepted reading of the wall clock, in Unix ms
+	at         time.Duration // the boot time of that reading
 	nextRead   time.Duration // boot time of the next reading
 	skewed     bool
-	tolerated  time.Duration // the offset that an operator has accepted
+	tolerated  time.Duration // the offset to the other hosts that an operator has accepted
 	agreement  agreement
-	confirmed  bool // accepted is a time that a majority or an operator has confirmed
-	overridden bool // an operator has accepted it, and no majority has agreed since
-	// In a dispute, the right time may lie from earliest to latest after accepted.
+	confirmed  bool // a majority or an operator has confirmed the accepted time
+	overridden bool // an operator has accepted the time, and no majority has agreed since
+	// While the clocks are disputed, the correct time lies between these two offsets from the accepted time.
 	earliest, latest time.Duration
 
-	waitUntil time.Time // of AwaitCompared
+	waitUntil time.Time // when AwaitCompared stops waiting
 
 	peers          func() []time.Duration
-	confirmedPeers func() []time.Duration // the same for the hosts' confirmed times
+	confirmedPeers func() []time.Duration // like peers, but for the hosts' confirmed times
 	single         func() bool            // one host holds the whole catalog
 	hasOthers      func() bool            // the catalog or the configuration lists another host
 	start          clockStart
 
-	// onSkew, if set, hears whenever the wall clock is refused, or taken up again. It is called under mu.
+	// onSkew, if set, is called under mu whenever the wall clock is refused, or accepted again.
 	onSkew func(refused bool)
-	// onDispute is the same for the beginning and the end of a dispute.
+	// onDispute, if set, is called under mu whenever a dispute of the clocks begins or ends.
 	onDispute func(disputed bool)
 }
 
@@ -84,8 +85,8 @@ func New(o Options) *Clock {
 	return c
 }
 
-// newClock takes up the wall clock as it is until the first other host can be asked. peers returns how far ahead of this host's wall
-// clock those of the reachable hosts are, this host not included.
+// newClock returns a clock that trusts the wall clock until another host can be asked. peers returns how far the wall
+// clock of each other reachable host is ahead of this host's.
 func newClock(wall func() time.Time, boot func() time.Duration, peers func() []time.Duration) *Clock {
 	c := &Clock{wall: wall, boot: boot, peers: peers}
 	c.accepted, c.at = wall().UnixMilli(), boot()
@@ -98,7 +99,7 @@ func newClock(wall func() time.Time, boot func() time.Duration, peers func() []t
 // Boot returns the time since boot, for leases, deadlines and waits.
 func (c *Clock) Boot() time.Duration { return c.boot() }
 
-// LeaseClock returns the clock of leases: boot time, which Config.Ahead moves on as a suspend of the machine would.
+// LeaseClock returns the clock of leases: boot time, which Options.Ahead advances as a suspend of the machine would.
 func (c *Clock) LeaseClock() func() time.Duration {
 	if c.ahead == nil {
 		return c.boot
@@ -106,14 +107,15 @@ func (c *Clock) LeaseClock() func() time.Duration {
 	return func() time.Duration { return c.boot() + c.ahead() }
 }
 
-// Wall returns the accepted wall time, which in a dispute is the earliest that may be right. It fails with CLOCK_SKEW
-// while this host's clock differs from the fleet's.
+// Wall returns the accepted wall time. While the clocks are disputed, that is the earliest time that may be correct.
+// Wall fails with CLOCK_SKEW while this host's clock differs from the fleet's.
 func (c *Clock) Wall() (queue.Stamp, error) {
 	t, err := c.now()
 	return t.earliest, err
 }
 
-// Compared is Wall for acts that cannot be undone. It also fails until the clock was compared with another host's.
+// Compared is Wall for operations that cannot be undone. It also fails until the clock was compared with another
+// host's.
 func (c *Clock) Compared() (queue.Stamp, error) {
 	t, err := c.now()
 	if t.uncompared {
@@ -127,12 +129,13 @@ func (c *Clock) Compared() (queue.Stamp, error) {
 	return t.earliest, err
 }
 
-// hostTime is the range in which the right time lies. An uncompared clock has only its own word for that.
+// hostTime is the range in which the correct time lies. If uncompared is set, no other host has checked that range.
 type hostTime struct {
 	earliest, latest queue.Stamp
 	uncompared       bool
-	suspect          bool        // the clock is uncompared, and far ahead of recorded on a machine that has just booted
-	recorded         queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
+	// suspect says that the clock is uncompared, the machine has just booted, and the time is far ahead of recorded.
+	suspect  bool
+	recorded queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
 }
 
 func (c *Clock) now() (hostTime, error) {
@@ -154,7 +157,8 @@ func (c *Clock) now() (hostTime, error) {
 	return t, nil
 }
 
-// ConfirmedMs implements peer.Config.ConfirmedMs.
+// ConfirmedMs returns the present in Unix ms, counted from the last confirmed reading, or 0 if no reading is confirmed.
+// The other hosts use it to settle a dispute.
 func (c *Clock) ConfirmedMs() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -171,7 +175,7 @@ func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
 	return queue.Stamp(c.accepted + (now - c.at + c.earliest).Milliseconds())
 }
 
-// readLocked reads the wall clock, and decides which time the host goes by (DESIGN.md).
+// readLocked reads the wall clock, compares it with the other hosts' clocks, and decides which time the host uses.
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
 	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed
@@ -185,7 +189,7 @@ func (c *Clock) readLocked(now time.Duration) {
 		}
 	case hasMajority(others):
 		c.skewed, c.tolerated, c.overridden, confirms = false, 0, false, true
-	case agrees(low, 0) || agrees(high, 0): // as many say so as not: the one whose clock has stepped is wrong
+	case agrees(low, 0) || agrees(high, 0): // In a tie, the host whose clock has stepped is wrong.
 		c.skewed, c.agreement = step.Abs() > wallAgreement, clockDisputed
 	default:
 		c.skewed = c.tolerated == 0 || !agrees(nearer(low, high), c.tolerated)
@@ -212,7 +216,7 @@ func (c *Clock) readLocked(now time.Duration) {
 	}
 }
 
-// pauseLocked is the time until the next reading.
+// pauseLocked returns the time until the next reading of the wall clock.
 func (c *Clock) pauseLocked() time.Duration {
 	switch {
 	case c.agreement == clockUncompared:
@@ -223,7 +227,7 @@ func (c *Clock) pauseLocked() time.Duration {
 	return wallInterval
 }
 
-// logSkew tells that the wall clock is refused, or taken up again.
+// logSkew logs that the wall clock is refused, or accepted again.
 func logSkew(log *zap.Logger, refused bool) {
 	if refused {
 		log.Warn("this host's clock differs from the fleet's: the host ignores its clock, and refuses calls",
@@ -233,38 +237,39 @@ func logSkew(log *zap.Logger, refused bool) {
 	log.Info("this host's clock agrees with the fleet's again", event.Is("clock"), zap.Bool("refused", false))
 }
 
-// stepLocked is by how much the wall clock has moved more than boot time since it was last taken up.
+// stepLocked returns how far the wall clock has jumped since the last accepted reading, measured against boot time.
 func (c *Clock) stepLocked(wall int64, now time.Duration) time.Duration {
 	return time.Duration(wall-c.accepted)*time.Millisecond - (now - c.at)
 }
 
 func agrees(offset, with time.Duration) bool { return (offset - with).Abs() <= wallAgreement }
 
-// Reading is a host's clock as it is, and as the host goes by it.
+// Reading is the machine's wall clock, and the result of its comparison with the other hosts.
 type Reading struct {
-	Wall    queue.Stamp   // of the machine
-	GoesBy  queue.Stamp   // what this host stamps with; while Refused, what it would have stamped with
+	Wall    queue.Stamp   // the machine's wall clock
+	GoesBy  queue.Stamp   // the time in this host's timestamps; while Refused, the time that it would use
 	Offset  time.Duration // how far the median of the reachable hosts, this one included, is ahead of Wall
-	Asked   int           // other hosts that are reachable
-	Refused bool          // the wall clock is not taken up: calls are refused with CLOCK_SKEW
+	Asked   int           // the number of other hosts that are reachable
+	Refused bool          // the wall clock is not accepted, and calls fail with CLOCK_SKEW
 	// Disputed says that the reachable hosts' clocks differ, and that no majority decides.
 	Disputed bool
 }
 
-// Reading reads the wall clock again and says what has become of it.
+// Reading reads the wall clock again, and returns it with the result of the comparison.
 func (c *Clock) Reading() Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, others := c.boot(), c.peers()
 	c.readLocked(now)
 	return Reading{
-		Wall: queue.Stamp(c.wall().UnixMilli()), GoesBy: c.stampLocked(now), Offset: nearer(medians(append(others, 0))), Asked: len(others), Refused: c.skewed,
+		Wall: queue.Stamp(c.wall().UnixMilli()), GoesBy: c.stampLocked(now),
+		Offset: nearer(medians(append(others, 0))), Asked: len(others), Refused: c.skewed,
 		Disputed: c.agreement == clockDisputed,
 	}
 }
 
-// Accept takes up the wall clock as it is, whatever the other hosts say; an operator asked for it. It stays so while the difference to the
-// others does, and this process runs.
+// Accept makes the host use its wall clock as it is, on an operator's order. That lasts while the offset to the other
+// hosts stays the same, and this process runs.
 func (c *Clock) Accept() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -277,13 +282,13 @@ func (c *Clock) Accept() {
 	c.nextRead = c.at + wallInterval
 }
 
-// Skewed says whether this host's clock differs from the fleet's.
+// Skewed reports whether this host's clock differs from the fleet's.
 func (c *Clock) Skewed() bool {
 	_, err := c.Wall()
 	return err != nil
 }
 
-// medians returns the middle one twice, or of an even number the two in the middle. It sorts offsets.
+// medians sorts offsets, and returns the two middle values. For an odd number of offsets, both are the median.
 func medians(offsets []time.Duration) (low, high time.Duration) {
 	slices.Sort(offsets)
 	n := len(offsets)

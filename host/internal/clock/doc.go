@@ -5,4 +5,6 @@
 // clock of one shard, and a [ShardTime] combines both into the timestamps for the shard's commands.
 //
 // The package knows neither Raft nor the network: its caller supplies the offsets of the other hosts' clocks.
+//
+// DESIGN.md has the rules and their reasons.
 package clock

@@ -8,27 +8,30 @@ import (
 )
 
 const (
-	// clockSlew sets the pace at which a shard's clock that is ahead comes back: that clock loses one second in so
-	// many. A step back would hold up every stored delay and backoff by the whole lead.
+	// clockSlew is the rate at which a shard's clock that is ahead falls back: the clock loses one second in every
+	// clockSlew seconds. Setting the clock back at once would postpone every stored delay and backoff by the whole
+	// difference.
 	clockSlew = 10
-	// usualLeadMs is the lead that the differences between agreeing hosts can give a shard's clock.
+	// usualLeadMs is how far a shard's clock may be ahead of a host's although all hosts agree.
 	usualLeadMs = 1000
-	// commitSlackMs is how far a host's stamps may stay ahead of a clock that was just applied. Without the slack each
-	// commit would set the stamps back by its duration, and a busy shard's clock would nearly stop.
+	// commitSlackMs is how far a host's timestamps may stay ahead of the shard's clock that was just applied. Without
+	// the slack, each commit would set the timestamps back by its own latency, and a busy shard's clock would nearly
+	// stop.
 	commitSlackMs = 250
 )
 
 func slewed(ms queue.Stamp) queue.Stamp { return ms - ms/clockSlew }
 
-// ShardClock runs on from a shard's applied clock, by boot time and slowed by clockSlew.
+// ShardClock continues a shard's replicated clock between commands. It advances with boot time, slowed by clockSlew.
+// The zero value is ready to use, and safe for concurrent use.
 type ShardClock struct {
 	mu      sync.Mutex
 	applied queue.Stamp
 	clock   queue.Stamp
-	at      time.Duration // boot time of clock
+	at      time.Duration // the boot time at which clock was set
 }
 
-// Observe takes up a clock that was applied at a boot time.
+// Observe records the replicated clock that the replica has applied, at a boot time.
 func (s *ShardClock) Observe(applied queue.Stamp, at time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,7 +46,7 @@ func (s *ShardClock) Observe(applied queue.Stamp, at time.Duration) {
 	}
 }
 
-// now returns 0 if the shard has applied no stamp.
+// now returns the shard's clock at a boot time, or 0 if the shard has applied no timestamp.
 func (s *ShardClock) now(boot time.Duration) queue.Stamp {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,17 +62,18 @@ func (s *ShardClock) nowLocked(boot time.Duration) queue.Stamp {
 
 // ShardTime is the present for one shard. The three times are equal while all clocks are right.
 type ShardTime struct {
-	// Stamp is the time for the shard's next command. Lives and delays end by it.
+	// Stamp is the timestamp for the shard's next command. TTLs and delays expire by it.
 	Stamp queue.Stamp
 	// Wall is the time of day, with which a user's due time is compared.
 	Wall queue.Stamp
-	// Latest is the latest time that may be right. New lives begin there, so a corrected clock shortens none.
+	// Latest is the latest time that may be correct. New TTLs count from it, so a correction of the clock shortens
+	// none.
 	Latest queue.Stamp
 	// Suspect says that Wall may be far ahead, because the machine has just booted. A delay must not count from Wall
 	// then, or its message would wait for as long as the clock is wrong.
 	Suspect bool
-	// OldLevel is for the caller to set below queue.LevelKeep. A host of an earlier version may then stamp commands,
-	// and such a host keeps up the lead of the shard's clock.
+	// The caller sets OldLevel if the shard's format level is below queue.LevelKeep. An older host may then stamp
+	// commands, and such a host does not let a shard's clock that is ahead fall back.
 	OldLevel bool
 }
 
@@ -87,7 +91,7 @@ func (c *Clock) TimeOf(shard *ShardClock) (ShardTime, error) {
 	return shardTime(t, stamp), nil
 }
 
-// shardTime combines a host's time with a shard's clock.
+// shardTime combines a host's time with a shard's clock. A host whose clock is uncompared does not advance the shard's.
 func shardTime(t hostTime, shard queue.Stamp) ShardTime {
 	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard), Suspect: t.suspect}
 	out.Wall = min(out.Stamp, t.latest)
@@ -108,10 +112,10 @@ func (t ShardTime) Lead() time.Duration {
 	return time.UnixMilli(int64(t.Stamp)).Sub(time.UnixMilli(int64(t.Wall)))
 }
 
-// InDoubt says whether the right time may be much later than Stamp.
+// InDoubt reports whether the right time may be much later than Stamp.
 func (t ShardTime) InDoubt() bool { return t.Latest > t.Stamp+usualLeadMs }
 
-// After returns a stamp that the shard reaches when d has passed, and not sooner.
+// After returns a timestamp that the shard reaches when d has passed, and not sooner.
 func (t ShardTime) After(d time.Duration) queue.Stamp {
 	ms := queue.Stamp(d.Milliseconds())
 	if t.Lead() == 0 {
@@ -120,7 +124,7 @@ func (t ShardTime) After(d time.Duration) queue.Stamp {
 	return t.At(t.Wall + ms)
 }
 
-// At returns a stamp that the shard reaches at a time of day, and not sooner; 0 if that time has passed.
+// At returns a timestamp that the shard reaches at a time of day, and not sooner. It returns 0 if that time has passed.
 func (t ShardTime) At(wall queue.Stamp) queue.Stamp {
 	if wall < min(t.Stamp, t.Wall) {
 		return 0

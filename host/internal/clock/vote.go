@@ -19,15 +19,15 @@ const (
 	clockDisputed // the clocks differ, and no majority decides
 )
 
-// The first comparison comes with the first report after a start. Calls wait compareWait for it, once in
-// compareWaitEvery, so a host that is alone does not delay every call.
+// The first comparison comes with the first report of another host. Calls wait up to compareWait for it, but only once
+// in compareWaitEvery, so a host that is alone does not delay every call.
 const (
 	compareWait      = 3 * time.Second
 	compareWaitEvery = time.Minute
 	comparePoll      = 10 * time.Millisecond
 )
 
-// AwaitCompared is Compared for a user's call, which may come a moment after the host's start.
+// AwaitCompared is Compared, but waits a few seconds for the first comparison after the host's start.
 func (c *Clock) AwaitCompared() (queue.Stamp, error) {
 	for {
 		if t, _ := c.now(); !t.uncompared || !c.hasOthers() || !c.mayWait(time.Now()) {
@@ -46,7 +46,7 @@ func (c *Clock) mayWait(now time.Time) bool {
 	return now.Before(c.waitUntil)
 }
 
-// hasMajority says whether most of the reachable hosts, this one included, agree with this host's wall clock.
+// hasMajority reports whether most of the reachable hosts, this one included, agree with this host's wall clock.
 func hasMajority(others []time.Duration) bool {
 	votes := 1
 	for _, offset := range others {

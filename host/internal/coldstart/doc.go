@@ -8,4 +8,6 @@
 //
 // Every start of a replica passes the Waker, also on a host without cold replicas. Package reconcile decides when a
 // replica stops.
+//
+// DESIGN.md has the rules and their reasons.
 package coldstart

@@ -15,8 +15,9 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// elect gives a started replica its held messages, lets it campaign if no other replica will lead, and waits until a
-// leader has committed an entry. Such a leader answers reads.
+// elect delivers the buffered messages to a replica that has just started, and lets it campaign if no other replica is
+// about to lead. It then waits until a leader has committed an entry of its own term, because only such a leader
+// answers reads.
 func (w *Waker) elect(ctx context.Context, p catalog.Placement, run *engine.Replica, note cold.Note, k *wake) {
 	log := w.engine.RaftLog()
 	term := max(log.Term(p.Shard, uint64(run.ID)), engine.BootstrapTerm)
@@ -39,7 +40,8 @@ func (w *Waker) elect(ctx context.Context, p catalog.Placement, run *engine.Repl
 		if index, lastTerm := run.LastEntry(); !runs || leader != 0 && lastTerm == leaderTerm && marks.Commit >= index {
 			return
 		}
-		// The engine ignores the message until the replica has gone through its log, and from the next term on.
+		// The campaign is repeated, because the engine ignores it until the replica has replayed its log. It has no
+		// effect in a later term.
 		if campaigns && leader == 0 && log.Term(p.Shard, uint64(run.ID)) <= term {
 			w.engine.Campaign(p, run, term)
 		}
@@ -47,21 +49,23 @@ func (w *Waker) elect(ctx context.Context, p catalog.Placement, run *engine.Repl
 	}
 }
 
-// yieldsTo says whether a message comes from a leader, or from a candidate that the replica will vote for.
+// yieldsTo reports whether a message shows that the replica need not campaign: it comes from a leader, or from a
+// candidate that the replica will vote for.
 func yieldsTo(m *raftpb.Message, term uint64, run *engine.Replica) bool {
 	if !asksForVote(m) {
 		return m.Term >= term && (m.Type == raftpb.Heartbeat || m.Type == raftpb.Replicate)
 	}
 	var own peer.ShardReport
 	own.LastIndex, own.LastTerm = run.LastEntry()
-	return m.Term > term && fleetview.CompareLogs(peer.ShardReport{LastIndex: m.LogIndex, LastTerm: m.LogTerm}, own) >= 0
+	candidate := peer.ShardReport{LastIndex: m.LogIndex, LastTerm: m.LogTerm}
+	return m.Term > term && fleetview.CompareLogs(candidate, own) >= 0
 }
 
 func asksForVote(m *raftpb.Message) bool {
 	return m.Type == raftpb.RequestVote || m.Type == raftpb.RequestPreVote
 }
 
-// onlyColdOthers says whether some other replica is known to be cold, and none that could lead is known to run.
+// onlyColdOthers reports whether some other full replica is known to be cold, and none is known to run.
 func (w *Waker) onlyColdOthers(p catalog.Placement, run *engine.Replica) (some bool) {
 	for _, r := range p.Replicas {
 		report, ok := w.roster.Reported(r.HostID, p.Shard)
@@ -75,8 +79,8 @@ func (w *Waker) onlyColdOthers(p catalog.Placement, run *engine.Replica) (some b
 	return some
 }
 
-// expectCopies takes the replicas that stopped at the same entry to be in sync. The witness then waits for them from
-// the first entry on, and so do the answers to publishes.
+// expectCopies tells the tracker that the full replicas which stopped at the same entry are in sync. Publishes and the
+// witness then wait for those replicas from the first new entry on.
 func (w *Waker) expectCopies(p catalog.Placement, run *engine.Replica, note cold.Note) {
 	if !note.Cold || !tracker.ReportsCopies(run) {
 		return
@@ -84,11 +88,12 @@ func (w *Waker) expectCopies(p catalog.Placement, run *engine.Replica, note cold
 	level := 0
 	for _, r := range p.Replicas {
 		got, ok := w.roster.Reported(r.HostID, p.Shard)
-		if ok && r.ID != run.ID && fleetview.IsFullVoter(r) && got.Replica == uint64(r.ID) && w.roster.Reachable(r.HostID) &&
-			fleetview.CompareLogs(got, note.ShardReport) >= 0 {
+		if ok && r.ID != run.ID && fleetview.IsFullVoter(r) && got.Replica == uint64(r.ID) &&
+			w.roster.Reachable(r.HostID) && fleetview.CompareLogs(got, note.ShardReport) >= 0 {
 			level++
 			w.tracker.OnReport(r.HostID, peer.CopyReport{
-				Shard: p.Shard, Replica: got.Replica, Durable: note.LastIndex, Term: note.LastTerm, Applied: note.Applied,
+				Shard: p.Shard, Replica: got.Replica, Durable: note.LastIndex, Term: note.LastTerm,
+				Applied: note.Applied,
 			}, note.Term, note.Applied)
 		}
 	}

@@ -6,21 +6,26 @@ import (
 )
 
 const (
-	// A wake is slow above slowWake, and shows a starved host above starvedWake.
+	// A wake that takes longer than slowWake is slow. One that takes longer than starvedWake shows that the host lacks
+	// CPU.
 	slowWake, starvedWake = 100 * time.Millisecond, 250 * time.Millisecond
 	longestWakePause      = 10 * time.Second
 )
 
-// wakeLimiter keeps the slots of ended wakes empty for as long as the host needs. A stall that passes, such as a
-// collection of garbage, makes all wakes under way slow. So the last of them leaves its slot to a probe, and each quick
-// wake cuts the pause of a slow one short.
+// wakeLimiter slows wakes down on an overloaded host. Each wake occupies a slot, and the limiter keeps that slot empty
+// for a while after the wake has ended (see wakePause).
+//
+// A short stall, such as a garbage collection, makes all wakes under way slow, and must not stop the host for long. So
+// the last of those wakes frees its slot soon, for a wake that tests the host, and each quick wake ends the pause of a
+// slow one.
 type wakeLimiter struct {
 	mu       sync.Mutex
 	underWay int
-	paused   map[*time.Timer]bool // of slow wakes
+	paused   map[*time.Timer]bool // the pauses of slow wakes
 }
 
-// begin counts a wake that has taken a slot. Its end is given the replicas that run, and calls free after a pause.
+// begin counts a wake that has taken a slot. The caller calls end with the number of running replicas, and free is
+// called after the pause.
 func (p *wakeLimiter) begin(free func()) (end func(running int)) {
 	began := time.Now()
 	p.mu.Lock()
@@ -63,10 +68,10 @@ func (p *wakeLimiter) pauseLocked(pause time.Duration, free func()) {
 	p.paused[timer] = true
 }
 
-// wakePause is for how long a wake's slot stays empty. A woken shard costs CPU until it stops again. A host that woke
-// shards faster than they finish would miss its heartbeats, and then no shard would finish. So the pause grows with
-// the replicas that run beyond the crowd, and more steeply once wakes are slow. A starved host cannot carry even the
-// crowd: there the pause keeps the time of a wake well below an election timeout.
+// wakePause returns how long a wake's slot stays empty. A woken shard costs CPU until it stops again. A host that woke
+// shards faster than they finish would miss its heartbeats, and then no shard would finish. So the pause grows with the
+// running replicas beyond SoftLimit, and more steeply once wakes are slow. A host that lacks CPU cannot carry even
+// SoftLimit replicas. On such a host, the pause keeps the duration of a wake well below an election timeout.
 func wakePause(took time.Duration, running int) time.Duration {
 	load := float64(running) / SoftLimit
 	pause := float64(took) * max(load*load-1, 0) * max(float64(took)/float64(slowWake), 1)
@@ -77,7 +82,7 @@ func wakePause(took time.Duration, running int) time.Duration {
 }
 
 const (
-	// SoftLimit is the number of running replicas above which idle ones stop after leastIdle. Each start and stop costs the
-	// engine a walk of all running replicas, so the number falls to leastCrowd as wakes become frequent (crowdAt).
+	// SoftLimit is the number of running replicas above which idle ones are stopped after about a second. Each start
+	// and stop makes dragonboat walk all running replicas, so the limit falls to MinSoftLimit as wakes become frequent.
 	SoftLimit, MinSoftLimit = 256, 32
 )

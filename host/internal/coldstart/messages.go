@@ -10,7 +10,8 @@ import (
 	"github.com/tierq/tierq/host/internal/engine"
 )
 
-// Messages holds the messages for cold replicas, and wakes those.
+// Messages wraps the handler of arriving Raft messages. It wakes the cold replicas that they are for, and buffers their
+// messages until they have started.
 func (w *Waker) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	w.deliver = next
 	return func(batch raftpb.MessageBatch) {
@@ -27,7 +28,7 @@ func (w *Waker) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	}
 }
 
-// passes says whether the engine gets a message now.
+// passes reports whether the engine gets a message now. Otherwise the message is buffered for a wake, or dropped.
 func (w *Waker) passes(batch *raftpb.MessageBatch, m *raftpb.Message) bool {
 	if m.ShardID <= catalog.ShardID {
 		return true
@@ -65,7 +66,8 @@ func (w *Waker) keepsRunning(run *engine.Replica, m *raftpb.Message) bool {
 	return !run.Stopping()
 }
 
-// wakesFor says whether a message starts a replica. The late messages of the term in which the shard stopped do not.
+// wakesFor reports whether a message starts a cold replica. Late messages of the term in which the shard stopped do
+// not.
 func (w *Waker) wakesFor(m *raftpb.Message) bool {
 	_, r, ok := w.summaries.Own(m.ShardID)
 	note, known := w.summaries.Get(m.ShardID)
@@ -78,7 +80,8 @@ func (w *Waker) wakesFor(m *raftpb.Message) bool {
 	return asksForVote(m) || needsLeader(m)
 }
 
-// release delivers the held messages in order, and returns them. Those that need a leader stay unless all is set.
+// release delivers the buffered messages in order, and returns them. Proposals and reads need a leader, and stay
+// buffered unless all is set.
 func (w *Waker) release(k *wake, all bool) (delivered []raftpb.MessageBatch) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -98,7 +101,7 @@ func (w *Waker) release(k *wake, all bool) (delivered []raftpb.MessageBatch) {
 	return delivered
 }
 
-// needsLeader says whether the engine drops a message at a replica that knows no leader.
+// needsLeader reports whether the engine drops a message at a replica that knows no leader.
 func needsLeader(m *raftpb.Message) bool {
 	return m.Type == raftpb.Propose || m.Type == raftpb.ReadIndex
 }

@@ -16,23 +16,24 @@ import (
 )
 
 const (
-	// scheduleEvery is how often a host looks at the due times of its cold replicas.
+	// scheduleEvery is how often the Scheduler checks the due times of the cold replicas.
 	scheduleEvery = 100 * time.Millisecond
-	// scheduledAtOnce bounds the wakes under way that no caller waits for.
+	// scheduledAtOnce bounds the Scheduler's wakes that are under way at the same time.
 	scheduledAtOnce = 16
-	// maxScheduled bounds the replicas that run because of such a wake. The backlog gets half of them. A replica that
-	// still runs after rousedFor has other work, and counts no more.
+	// maxScheduled bounds the replicas that run because the Scheduler has woken them. Replicas that only catch up get
+	// half of that number. A replica that still runs after scheduledFor has other work, and no longer counts.
 	maxScheduled = SoftLimit
 	scheduledFor = 10 * time.Second
-	// followerDelayMs is how long after a due time the hosts that would not lead a shard wake it. A shard without a
-	// quorum is looked at again after that time too.
+	// followerDelayMs is how long after a due time a host wakes a shard that another host should have woken. A shard
+	// without a quorum is tried again after the same time.
 	followerDelayMs = 5000
 	// laggardsEvery is how often a host looks for running replicas that lag behind its cold ones.
 	laggardsEvery = 2 * time.Second
 )
 
-// Scheduler wakes the cold replicas that nobody calls for: first those with a due time, and then the backlog. It leaves
-// ready for the wakes of calls.
+// Scheduler wakes the cold replicas that no call asks for. Those with a due time, such as that of a delayed message, go
+// first. Then comes the backlog: the replicas that must run to catch up. The Scheduler leaves room for the wakes of
+// calls.
 type Scheduler struct {
 	*env.Env
 	cfg       Config
@@ -44,11 +45,11 @@ type Scheduler struct {
 
 	ready    task.Signal // a wake has ended, or the backlog has grown
 	underWay atomic.Int64
-	limiter  wakeLimiter // of underWay
+	limiter  wakeLimiter // delays the decrement of underWay
 
-	// Only run uses these.
+	// Only the goroutine of Run uses the following fields.
 	last      uint64                   // the shard of the backlog that was woken last
-	scheduled map[uint64]time.Duration // the uptime of each wake that counts for mostRoused
+	scheduled map[uint64]time.Duration // when each replica was woken that counts for maxScheduled
 }
 
 // NewScheduler returns a Scheduler that wakes nothing before Run.
@@ -62,7 +63,8 @@ func NewScheduler(e *env.Env, o Options, waker *Waker) *Scheduler {
 // UnderWay returns the number of the scheduler's wakes that still occupy a slot.
 func (s *Scheduler) UnderWay() int { return int(s.underWay.Load()) }
 
-// LeavesCold says whether a replica that does not run stays so. If the replica has work, the work gets its turn.
+// LeavesCold reports whether the reconciler may leave a stopped replica alone. If that replica lags or has changed
+// settings, LeavesCold queues a wake for it, and still returns true.
 func (s *Scheduler) LeavesCold(p catalog.Placement, r catalog.Replica) bool {
 	v := s.roster.Catalog()
 	if _, moves := v.Move(p.Shard); moves || !s.summaries.OnIn(v) || p.QueueID == 0 || p.Deleted || r.State.Gone() {
@@ -72,7 +74,7 @@ func (s *Scheduler) LeavesCold(p catalog.Placement, r catalog.Replica) bool {
 	_, known := s.summaries.Get(p.Shard)
 	switch {
 	case known && !noted:
-		return false // It has stopped in trouble.
+		return false // The replica has stopped because of a failure.
 	case p.Unborn() || s.waker.underWay(p.Shard) != nil:
 	case !noted || LagsBehind(s.roster, p, r, note):
 		s.summaries.Postpone(p.Shard)
@@ -84,6 +86,7 @@ func (s *Scheduler) LeavesCold(p catalog.Placement, r catalog.Replica) bool {
 	return true
 }
 
+// Run wakes due and lagging replicas until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) {
 	ticker := time.NewTicker(scheduleEvery)
 	defer ticker.Stop()
@@ -141,7 +144,7 @@ func (s *Scheduler) hasEnded(shard uint64, woken time.Duration) bool {
 	return !runs && s.waker.underWay(shard) == nil || s.Tasks.Uptime()-woken > scheduledFor
 }
 
-// next deals with one shard, and returns false if none has its turn now.
+// next wakes or postpones one shard. It returns false if no shard is due, or no further replica may run.
 func (s *Scheduler) next() bool {
 	stamp, err := s.engine.Clock.Wall()
 	if s.engine.Count()+int(s.underWay.Load()) >= s.cfg.MaxRunning/2 || len(s.scheduled) >= maxScheduled {
@@ -169,7 +172,8 @@ func (s *Scheduler) next() bool {
 	return ok
 }
 
-// wake returns false if the shard has no quorum.
+// wake begins to wake a shard, and does not wait. It returns false if too many of the shard's hosts are down for an
+// election.
 func (s *Scheduler) wake(shard uint64) bool {
 	p, _, ok := s.summaries.Own(shard)
 	if _, runs := s.engine.SelfReplica(shard); runs || !ok {

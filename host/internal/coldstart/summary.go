@@ -20,7 +20,9 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Summaries knows this host's cold replicas (DESIGN.md), and implements peer.Cold.
+// Summaries has a summary of each cold replica of this host: its term, its last and applied index, its usage, and its
+// next due time. The store keeps a summary as a note (cold.Note). Summaries implements peer.Cold, through which the
+// other hosts learn of cold replicas. Safe for concurrent use.
 type Summaries struct {
 	*env.Env
 	*cold.Table
@@ -31,10 +33,10 @@ type Summaries struct {
 	cache   *fleetview.Cache
 
 	listed  atomic.Bool // the reconciler has looked at all replicas once
-	Changes task.Signal // another host has reported a stop
+	Changes task.Signal // is notified when another host has reported a stop
 
 	mu      sync.Mutex
-	changed []uint64 // the shards of news
+	changed []uint64 // the shards of those reports, until EachChanged has visited them
 }
 
 // NewSummaries returns an empty table. It reads a stored summary when that summary is first needed. s must be open.
@@ -51,9 +53,11 @@ func (s *Summaries) SetListed() { s.listed.Store(true) }
 // Current reports whether all summaries are loaded, and all stops that other hosts have reported are dealt with.
 func (s *Summaries) Current() bool { return s.listed.Load() && !s.hasChanges() }
 
-// On says whether idle shards stop. At catalog.LevelCold every host knows how to wake them.
+// On reports whether idle shards go cold. That takes a host with more than ColdAbove replicas, and a catalog at
+// LevelCold, which shows that every host can wake a replica.
 func (s *Summaries) On() bool { return s.OnIn(s.cache.Catalog()) }
 
+// OnIn is On for a given view of the catalog.
 func (s *Summaries) OnIn(v *catalog.View) bool {
 	return v.ShardCount() > s.cfg.ColdAbove && v.Reached(catalog.LevelCold) && v.MostLoad() > s.cfg.ColdAbove &&
 		s.engine.RaftLog() != nil
@@ -66,7 +70,8 @@ func (s *Summaries) Own(shard uint64) (p catalog.Placement, r catalog.Replica, o
 	return p, r, ok && p.QueueID != 0 && !p.Deleted && !r.State.Gone()
 }
 
-// Of returns a replica's note, from the disk if need be. The replica may run again meanwhile.
+// Of returns the summary of a cold replica, and reads it from the store if necessary. The replica may be started at any
+// moment after the call.
 func (s *Summaries) Of(shard uint64, r catalog.Replica) (cold.Note, bool) {
 	note, known := s.Get(shard)
 	if !known {
@@ -78,8 +83,8 @@ func (s *Summaries) Of(shard uint64, r catalog.Replica) (cold.Note, bool) {
 	return note, note.Cold && note.Replica == uint64(r.ID)
 }
 
-// stored returns the note of an earlier process, if the replica's log and term are still as the note has them. A
-// witness needs no stored note, because it never acts first.
+// stored returns the summary that an earlier process has stored, if the replica's last index and term still match it. A
+// witness needs no stored summary, because it never acts first.
 func (s *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok bool) {
 	log := s.engine.RaftLog()
 	rec := s.journal.Get(datadir.ReplicaKey{Shard: shard, Replica: uint64(r.ID)})
@@ -95,14 +100,15 @@ func (s *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok 
 	if ok && err == nil {
 		note, err = cold.Decode(shard, b)
 	}
-	if err != nil { // The replica is started, and that meets any damage.
+	if err != nil { // Without a summary the replica is started, and the start finds any damage.
 		s.Log.Debug("a note cannot be read", zap.Uint64("shard", shard), zap.Error(err))
 	}
 	return note, note.Cold && max(marks.Last, marks.SnapshotIndex) == note.LastIndex &&
 		log.Term(shard, uint64(r.ID)) == note.Term
 }
 
-// ForRoster is roster.Options.Cold.
+// ForRoster returns the summary of this host's cold replica of a shard, if there is one, and the result of On. It
+// implements fleetview.Options.Cold.
 func (s *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
 	if !s.On() {
 		return own, false
@@ -115,14 +121,14 @@ func (s *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
 	return own, true
 }
 
-// Page implements peer.Cold. More follows while the stored notes are not all read.
+// Page returns the next changed summaries for another host. more is also true until all stored summaries are loaded.
 func (s *Summaries) Page(after uint64, limit int) (changes []peer.ShardReport, to uint64, more bool) {
 	listed := s.listed.Load()
 	changes, to, more = s.Table.Page(after, limit)
 	return changes, to, more || !listed
 }
 
-// Changed implements peer.Cold.
+// Changed queues the shards of which another host has reported a stop or a cold replica. It does not block.
 func (s *Summaries) Changed(shards []uint64) {
 	s.mu.Lock()
 	s.changed = append(s.changed, shards...)
@@ -133,7 +139,8 @@ func (s *Summaries) Changed(shards []uint64) {
 	}
 }
 
-// EachChanged visits the shards of the news. They count as news until all are visited.
+// EachChanged calls visit for the shards that Changed has queued. They stay queued until all are visited, so that
+// Current is false meanwhile.
 func (s *Summaries) EachChanged(visit func(shard uint64)) {
 	s.mu.Lock()
 	shards := s.changed
@@ -152,7 +159,8 @@ func (s *Summaries) hasChanges() bool {
 	return len(s.changed) > 0
 }
 
-// LastEntry implements peer.Cold. Only a replica that has all that it ever acknowledged answers.
+// LastEntry returns the last entry of a replica's log, without starting the replica. Another host uses it as a read
+// barrier, so a replica that may have lost acknowledged entries returns an error.
 func (s *Summaries) LastEntry(shard, replica uint64) (index, term uint64, err error) {
 	log := s.engine.RaftLog()
 	p, _ := s.cache.Catalog().Placement(shard)
@@ -165,10 +173,11 @@ func (s *Summaries) LastEntry(shard, replica uint64) (index, term uint64, err er
 	return log.LastEntry(shard, replica)
 }
 
-// LagsBehind says whether another full replica has reported a longer log than a stopped full replica has.
+// LagsBehind reports whether another full replica has reported a longer log than a stopped full replica has.
 func LagsBehind(ros *fleetview.Roster, p catalog.Placement, own catalog.Replica, note cold.Note) bool {
 	return own.Birth != catalog.BirthWitness && slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
 		got, ok := ros.Reported(r.HostID, p.Shard)
-		return ok && fleetview.IsFullVoter(r) && got.Replica == uint64(r.ID) && fleetview.CompareLogs(got, note.ShardReport) > 0
+		return ok && fleetview.IsFullVoter(r) && got.Replica == uint64(r.ID) &&
+			fleetview.CompareLogs(got, note.ShardReport) > 0
 	})
 }

@@ -32,16 +32,17 @@ const (
 )
 
 const (
-	// wakesAtOnce bounds the wakes of calls that are under way. A wake lasts until its shard has a leader, so a slow
-	// host slows the wakes of the others.
+	// wakesAtOnce bounds the wakes for calls that are under way at the same time. A wake lasts until its shard has a
+	// leader, so a slow host also slows down the wakes of the other hosts.
 	wakesAtOnce = 32
 	// electWithin is how long a wake waits for a leader.
 	electWithin = 1500 * time.Millisecond
-	// electPoll is the first pause between two looks for a leader, and the pause grows with the wait.
+	// electPoll is the first pause between two checks for a leader. The pause grows with the wait.
 	electPoll = 500 * time.Microsecond
-	// heldMessages bounds the messages that wait for a replica's start. Raft sends the others again.
+	// heldMessages bounds the messages that are buffered for a replica's start. Further ones are dropped, and Raft
+	// sends them again.
 	heldMessages = 64
-	// engineReleaseTime is after how long the engine has surely let go of a stopped replica.
+	// engineReleaseTime is the time after which dragonboat has surely released a stopped replica.
 	engineReleaseTime = time.Second
 )
 
@@ -50,18 +51,18 @@ type cause int
 
 const (
 	byCall    cause = iota // a caller waits
-	byMessage              // another replica has begun
-	byHost                 // the catalog, a due time or the backlog
+	byMessage              // another replica has sent a Raft message
+	byHost                 // the reconciler or the Scheduler has asked
 )
 
 // startTimeout bounds the start of one replica, which may have to ask the catalog.
 const startTimeout = 10 * time.Second
 
-// startWithin is how long calls wait for one replica's start. A start that takes longer has met a sick disk.
+// startWithin is how long calls wait for one replica's start. A start that takes longer points to a failing disk.
 const startWithin = 3 * time.Second
 
-// Waker starts this host's replicas, one start of a shard at a time. It begins the election of a cold shard, and holds
-// Raft's messages for a replica that starts.
+// Waker starts this host's replicas, with one start at a time for each shard. For a cold shard, it also buffers the
+// Raft messages during the start, and begins the election.
 type Waker struct {
 	*env.Env
 	cfg       Config
@@ -70,39 +71,41 @@ type Waker struct {
 	roster    *fleetview.Roster
 	tracker   *tracker.Tracker
 
-	// Set by wire.
+	// The owner sets StartReplica and Revisit before Open. Both are the reconciler's methods.
 	StartReplica func(ctx context.Context, p catalog.Placement, r catalog.Replica) error
 	Revisit      func(shard uint64)
-	deliver      raftio.MessageHandler // set with the transport
+	deliver      raftio.MessageHandler // the next handler of messages; Messages sets it
 
 	slots     chan struct{}
-	limiter   wakeLimiter // of slots
+	limiter   wakeLimiter // delays the release of slots
 	rateLimit *rate.Limiter
 	wakes     sync.Map // shard → *wake; changed under mu
 
 	mu       sync.Mutex
 	opened   bool
 	starting int
-	waiting  int            // the wakes of calls
-	tenants  map[string]int // the same by tenant
+	waiting  int            // the number of wakes for calls
+	tenants  map[string]int // the same number for each tenant
 
 	woken, refused atomic.Uint64
 }
 
 // wake is one start of a replica.
 type wake struct {
-	cause   cause
-	tenant  string
-	needed  task.Signal   // a message has come, so the wake must not wait in line
-	overdue chan struct{} // the start has taken startWithin
-	started chan struct{} // replica and err are valid
+	cause  cause
+	tenant string
+	// needed is notified if a message or the reconciler needs the replica, so that the wake waits for no slot.
+	needed  task.Signal
+	overdue chan struct{} // is closed when the start has taken startWithin
+	started chan struct{} // is closed when replica and err are set
 	replica queue.ReplicaID
 	err     error
-	done    chan struct{} // the shard has a leader, or the wait for one is over
+	done    chan struct{} // is closed when the shard has a leader, or the wait for one is over
 
-	mu                  sync.Mutex
-	held                []raftpb.MessageBatch
-	passing, passingAll bool // which messages pass: all but proposals and reads; those too
+	mu   sync.Mutex
+	held []raftpb.MessageBatch
+	// passing lets messages through, except for proposals and reads. passingAll lets those through too.
+	passing, passingAll bool
 }
 
 // NewWaker returns a Waker that refuses every wake until Open.
@@ -132,13 +135,15 @@ func (w *Waker) underWay(shard uint64) *wake {
 	return k
 }
 
-// Touch says whether a replica runs and has finished its wake, and then keeps it from going cold for a moment.
+// Touch reports whether a replica runs and has finished its wake. If so, the replica does not go cold for about a
+// second.
 func (w *Waker) Touch(shard uint64) bool {
 	run, runs := w.engine.Replica(shard)
 	return runs && run.Touch(w.Tasks.Uptime()) && w.underWay(shard) == nil
 }
 
-// forCall begins the wake of a cold full replica. The wake is nil if the replica runs, or cannot be woken here.
+// forCall begins the wake of a cold full replica for a call. It returns nil if the replica runs, or cannot be woken
+// here.
 func (w *Waker) forCall(shard uint64) (*wake, error) {
 	if w.Touch(shard) || !w.summaries.On() {
 		return nil, nil
@@ -148,7 +153,7 @@ func (w *Waker) forCall(shard uint64) (*wake, error) {
 	}
 	p, r, ok := w.summaries.Own(shard)
 	if note, known := w.summaries.Get(shard); !ok || r.Birth == catalog.BirthWitness || known && !note.Cold {
-		return nil, nil // The reconciler starts a replica that has stopped in trouble.
+		return nil, nil // A replica that has stopped because of a failure is left to the reconciler.
 	}
 	if !w.roster.MayElect(p) {
 		return nil, engine.NoLeader(shard, nil)
@@ -156,13 +161,16 @@ func (w *Waker) forCall(shard uint64) (*wake, error) {
 	return w.begin(shard, byCall)
 }
 
-// Await implements Cold.Wake.
+// Await starts this host's full replica of a shard if it is cold, and waits briefly for a leader. It also returns nil
+// if the host has no such replica, or cannot start it. The errors are BACKPRESSURE beyond the host's limits, and
+// NO_LEADER while too many hosts are down.
 func (w *Waker) Await(ctx context.Context, shard uint64) error {
 	k, err := w.forCall(shard)
 	if k == nil {
 		return err
 	}
-	if deadline, ok := ctx.Deadline(); ok { // The caller must still hear why it gets nothing.
+	// The wait takes at most half of the time, so that an error still reaches the caller.
+	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
@@ -182,8 +190,9 @@ func (w *Waker) Await(ctx context.Context, shard uint64) error {
 	return nil
 }
 
-// StartNow starts a replica for the reconciler, and does not wait for a leader. A wake that is under way may be for the
-// replica that this one replaces. The failure of that wake says nothing about this replica, so another wake follows.
+// StartNow starts a replica for the reconciler, and does not wait for a leader. If a wake of the shard is under way,
+// StartNow waits for that one. That wake may be for a former replica of the shard, whose failure says nothing about
+// this replica, so a second wake follows then.
 func (w *Waker) StartNow(ctx context.Context, shard uint64, replica queue.ReplicaID) error {
 	for first := true; ; first = false {
 		k, err := w.begin(shard, byHost)
@@ -203,7 +212,8 @@ func (w *Waker) StartNow(ctx context.Context, shard uint64, replica queue.Replic
 	}
 }
 
-// begin returns the wake of a shard that is under way, or a new one.
+// begin returns the shard's wake that is under way, or starts a new one. The error is BACKPRESSURE if a limit is
+// reached.
 func (w *Waker) begin(shard uint64, why cause) (*wake, error) {
 	q, _ := w.roster.Catalog().QueueOfShard(shard)
 	w.mu.Lock()
@@ -242,7 +252,7 @@ func (w *Waker) refuse(why string) error {
 	}
 }
 
-// Open lets wakes begin, and has the host's close wait for them.
+// Open allows wakes, and makes the host's close wait for those that are under way.
 func (w *Waker) Open() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -285,7 +295,7 @@ func (w *Waker) run(shard uint64, k *wake) {
 	run, runs := w.engine.Replica(shard)
 	switch {
 	case !runs && cools:
-		if w.summaries.Drop(shard) { // The reconciler tries again, and says why it fails.
+		if w.summaries.Drop(shard) { // The start has failed. The reconciler tries again, and logs the reason.
 			w.Revisit(shard)
 		}
 	case runs && cools:
@@ -329,5 +339,5 @@ func (w *Waker) end(shard uint64, k *wake) {
 }
 
 // LowMemoryRunning is the number of running replicas up to which a host that is low on memory still wakes one for a
-// call. So few replicas are not the cause, and consumers must reach the backlog.
+// call. So few replicas are not the cause of the shortage, and consumers must be able to drain their backlog.
 const LowMemoryRunning = 128

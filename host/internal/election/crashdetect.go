@@ -23,35 +23,37 @@ import (
 	"github.com/tierq/tierq/internal/network"
 )
 
-// When a host's process ends, killed or not, its operating system closes its connections and refuses new ones, so the others can know at once
-// what the silence of an election timeout would tell them later (DESIGN.md#crash-detection). A host that has lost its connections from another one asks
-// both of that one's ports. If both refuse, the host counts as silent; and the shards that it led get a new leader without waiting, if
-// hosts with a quorum of a shard's replicas have lost it too. An unreachable machine, or one that is cut off, refuses nothing: there the
-// election timeout decides, as ever.
+// When a host's process ends, its operating system closes its connections and refuses new ones. The other hosts can
+// therefore know of the crash at once, without an election timeout. A host that has lost all connections from another
+// host dials both of that host's ports. If both refuse, the other host counts as crashed. The shards that it led then
+// elect a new leader at once, provided that hosts with a quorum of the shard's replicas have lost it too.
+//
+// A machine that is unreachable or cut off refuses nothing, and is left to the election timeout.
 
 const (
-	// probeTries is how often the ports of a lost host are asked, endedPause the pause between: a process that is killed closes its connections and
-	// its listeners one after the other, and other hosts notice it at their own time.
+	// probeTries is how often the ports of a lost host are dialled, and probePause is the pause between two tries.
+	// Several tries are needed, because a killed process closes its connections and listeners one after the other, and
+	// the other hosts notice that at different times.
 	probeTries = 12
 	probePause = 25 * time.Millisecond
 	// probeTimeout bounds one attempt to connect, and one question to another host.
 	probeTimeout = 200 * time.Millisecond
-	// probeInterval is how long after one look at a lost host the next may begin: connections that come and go cost no more.
+	// probeInterval is the least time between two probes of the same host. It bounds the cost of a flapping connection.
 	probeInterval = time.Second
 
-	// firstAttempt is when the first candidate of a shard begins its election, so that it has applied what is committed, or the engine would not
-	// let it. The next one follows after hastenStep, with as much again at random divided by hastenSpread, and so on, in hastenRounds rounds, until a
-	// leader is known.
+	// firstAttempt is the delay of a shard's first candidate. The candidate needs that time to apply the committed
+	// entries, or dragonboat would not let it campaign. Each further candidate follows attemptGap later, plus a random
+	// part of attemptGap / jitterDivisor. All candidates get electionRounds turns, until a leader is known.
 	firstAttempt   = 10 * time.Millisecond
 	attemptGap     = 100 * time.Millisecond
 	jitterDivisor  = 2
 	electionRounds = 3
-	// electionsAtOnce is how many elections begin within hastenFirst.
+	// electionsAtOnce is how many shards begin their election within firstAttempt.
 	electionsAtOnce = 32
 )
 
-// CrashDetector looks after hosts whose connections have ended, and begins the elections that need not wait for a timeout:
-// those of the shards that such a host led, and the first one of a new shard (newborn.go).
+// CrashDetector finds out that another host's process has ended, and starts the elections of the shards that the host
+// led.
 type CrashDetector struct {
 	*env.Env
 	engine    *engine.Engine
@@ -62,16 +64,16 @@ type CrashDetector struct {
 
 	lostHosts chan uint64 // hosts whose last connection has ended
 
-	probes    atomic.Uint64 // that are over
-	crashes   atomic.Uint64 // hosts that were found to have ended
-	elections atomic.Uint64 // elections that were begun for it
+	probes    atomic.Uint64 // the number of finished probes
+	crashes   atomic.Uint64 // the number of hosts that were found crashed
+	elections atomic.Uint64 // the number of elections that were started for their shards
 
-	probeInterval time.Duration // endedAgain
+	probeInterval time.Duration // is the constant of that name, except in tests
 	conns         Connections
 	refuses       func(ctx context.Context, address string) bool
 }
 
-// Connections is what the peer API knows of connections.
+// Connections is what the peer API knows of the connections between hosts; see peer.Peers.
 type Connections interface {
 	Lost(hostID uint64) bool
 	Ended(hostID uint64) bool
@@ -92,7 +94,8 @@ func (d *CrashDetector) Counts() (crashes, elections uint64) {
 	return d.crashes.Load(), d.elections.Load()
 }
 
-// OnConnectionLost makes a host be looked at. It does not block: one too many is left to the election timeout.
+// OnConnectionLost queues a probe of a host whose last connection has ended. It does not block. If the queue is full,
+// the host is left to the election timeout.
 func (d *CrashDetector) OnConnectionLost(hostID uint64) {
 	select {
 	case d.lostHosts <- hostID:
@@ -100,7 +103,7 @@ func (d *CrashDetector) OnConnectionLost(hostID uint64) {
 	}
 }
 
-// Run looks at hosts that are lost until ctx ends: at each one at a time, and not again within e.again.
+// Run probes lost hosts until ctx ends. Each host has one probe at a time, and at most one in probeInterval.
 func (d *CrashDetector) Run(ctx context.Context) {
 	var looks sync.WaitGroup
 	defer looks.Wait()
@@ -130,10 +133,11 @@ func (d *CrashDetector) Run(ctx context.Context) {
 	}
 }
 
-// probe asks a lost host's ports, and the other hosts, until nothing more is to be done or hoped for.
+// probe dials a lost host's ports until they refuse. It then asks the other hosts whether they have lost that host too,
+// and starts the elections of each shard as soon as a quorum agrees.
 func (d *CrashDetector) probe(ctx context.Context, hostID uint64) {
-	var agree map[uint64]bool // the hosts that have lost it too; nil: it has not ended, as far as is known
-	var begun map[uint64]bool // shards
+	var agree map[uint64]bool // the hosts that have lost it too; nil until the host is found crashed
+	var begun map[uint64]bool // the shards whose elections have been started
 	var elections sync.WaitGroup
 	defer elections.Wait()
 	for range probeTries {
@@ -159,7 +163,7 @@ func (d *CrashDetector) probe(ctx context.Context, hostID uint64) {
 	}
 }
 
-// noteCrash says that a host has ended, to the log and to who waits for it.
+// noteCrash logs a crash, puts the host's replicas out of sync, and calls OnEnded.
 func (d *CrashDetector) noteCrash(hostID uint64) {
 	d.crashes.Add(1)
 	d.Log.Info("host has ended: its ports refuse connections", zap.Uint64("peer", hostID))
@@ -169,13 +173,14 @@ func (d *CrashDetector) noteCrash(hostID uint64) {
 	}
 }
 
-// refusesAll says whether both ports of a host refuse connections.
+// refusesAll reports whether both ports of a host refuse connections.
 func (d *CrashDetector) refusesAll(ctx context.Context, hostID uint64) bool {
 	raft, peer, ok := d.roster.Book().Addresses(hostID)
 	return ok && d.refuses(ctx, raft) && d.refuses(ctx, peer)
 }
 
-// refusesConnections says whether the operating system at an address is there, and nothing listens. That nothing answers is not a refusal.
+// refusesConnections reports whether the machine at an address is up, and nothing listens at the port. A timeout is not
+// a refusal.
 func refusesConnections(ctx context.Context, address string) bool {
 	d := net.Dialer{Timeout: probeTimeout}
 	c, err := network.DialWith(ctx, &d, address)
@@ -185,17 +190,19 @@ func refusesConnections(ctx context.Context, address string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// others are the hosts of the fleet but this one and another.
+// others returns the hosts of the fleet, without this host and the given one.
 func (d *CrashDetector) others(but uint64) []uint64 {
 	return slices.DeleteFunc(d.roster.Others(), func(id uint64) bool { return id == but })
 }
 
-// ask asks the hosts that do not agree yet, all at once.
+// ask asks the other hosts, in parallel, whether they have lost a host too, and adds those that have to agree.
 func (d *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64]bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	asked := slices.DeleteFunc(d.others(hostID), func(other uint64) bool { return agree[other] || !d.conns.Answers(other) })
-	var mu sync.Mutex // of agree, from here on
+	asked := slices.DeleteFunc(d.others(hostID), func(other uint64) bool {
+		return agree[other] || !d.conns.Answers(other)
+	})
+	var mu sync.Mutex // guards agree from here on
 	var calls sync.WaitGroup
 	for _, other := range asked {
 		calls.Go(func() {
@@ -209,8 +216,8 @@ func (d *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64
 	calls.Wait()
 }
 
-// candidates lists the shards that a host led, that this one may lead, and that have a quorum without it among the hosts that agree; those in
-// begun are left out, and the others added to it.
+// candidates returns the shards that a crashed host led, if this host's replica may lead them and the hosts in agree
+// hold a quorum. It skips the shards in begun, and adds the returned ones to begun.
 func (d *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) []candidate {
 	var out []candidate
 	for run := range d.engine.Replicas() {
@@ -232,7 +239,7 @@ func (d *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) 
 	return out
 }
 
-// elect begins elections of shards whose leader has ended, until each has a leader.
+// elect lets this host's replicas campaign at their planned times, until each shard has a new leader.
 func (d *CrashDetector) elect(ctx context.Context, hostID uint64, shards []candidate) {
 	began := time.Now()
 	for _, try := range planElections(shards, rand.Float64) {
@@ -242,7 +249,7 @@ func (d *CrashDetector) elect(ctx context.Context, hostID uint64, shards []candi
 		}
 		leader, term := d.engine.OwnLeader(try.shard)
 		if leader != 0 && (leader != try.oldLeader || term != try.term) {
-			continue // it has another one
+			continue // The shard has a new leader.
 		}
 		d.elections.Add(1)
 		campaign(d.engine, try.candidate, term)

@@ -6,4 +6,6 @@
 //
 // Elections are started by a TimeoutNow message to the local replica. Raft allows an election at any time, so a mistake
 // here costs a change of leader, and never data. The choice of the best leader is made in node/internal/assign.
+//
+// DESIGN.md has the rules and their reasons.
 package election

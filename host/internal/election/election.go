@@ -25,9 +25,9 @@ type Options struct {
 	OnHandOver func(ctx context.Context, shard uint64) (done func())
 }
 
-// campaign makes this host's replica begin an election, if it still follows the leader of that term, or no leader in it: by the message with which
-// that leader would hand over to it. Raft allows an election at any time. The term is that of the loss, so whatever happens in between
-// makes the message one of the past, which is ignored.
+// campaign makes this host's replica start an election, by the TimeoutNow message with which the old leader would
+// transfer its leadership. The message carries the term in which the leader was lost. If the shard has reached a later
+// term meanwhile, Raft ignores the message.
 func campaign(e *engine.Engine, s candidate, term uint64) {
 	e.Log.Debug("an election begins at once", zap.Uint64("shard", s.shard), zap.Uint64("term", term))
 	e.Inject(raftpb.Message{

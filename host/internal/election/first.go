@@ -14,17 +14,19 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// firstElectionTries is when the replica of a new shard that is to lead it begins the first election, after its start. The others start at
-// about the same time. What is too early for them is lost, and the election timeout decides, as ever; what is too early for the replica
-// itself, which must have applied the bootstrap entries, is not done, and tried again.
+// firstElectionTries are the times after its start at which the chosen replica of a new shard campaigns. The other
+// replicas start at about the same time. If they are not ready, the vote requests are lost, and the election timeout
+// decides. If the replica itself has not applied the bootstrap entries yet, it ignores the first try, and the second
+// one counts.
 var firstElectionTries = []time.Duration{50 * time.Millisecond, 150 * time.Millisecond}
 
-// firstLeader is the replica that begins a new shard's first election: the first of turns.
+// firstLeader returns the replica that campaigns first in a new shard, which is the first of turns. other is the
+// replica in whose name the TimeoutNow is sent.
 func firstLeader(turns []catalog.Replica) (first queue.ReplicaID, other queue.ReplicaID) {
 	if len(turns) == 0 {
 		return 0, 0
 	}
-	return turns[0].ID, turns[1%len(turns)].ID // A replica that is alone hands over to itself.
+	return turns[0].ID, turns[1%len(turns)].ID // A shard's only replica is both.
 }
 
 // FirstElection starts the first election of each new shard, so that a new queue need not wait for an election timeout.
@@ -40,9 +42,9 @@ func NewFirstElection(e *env.Env, o Options) *FirstElection {
 	return &FirstElection{Env: e, engine: o.Engine, roster: o.Roster, tracker: o.Tracker}
 }
 
-// Begin begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
-// need not wait for an election timeout. By the message of a handover, as for a leader that has ended (DESIGN.md#new-shards); it counts only in
-// the term before the first election. Without byTurn the replica that a call has woken begins (waking.go).
+// Begin is called after the first start of a replica. It tells the tracker to expect the other full replicas, and
+// campaigns if this replica is the one to lead. The campaign counts only in the term before the first election. byTurn
+// is false if shards go cold: the replica that a call has woken campaigns then, in package coldstart.
 func (f *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn bool) {
 	if p.QueueID == 0 || run.Witness {
 		return
@@ -65,7 +67,7 @@ func (f *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn b
 				return
 			}
 			if _, err := f.engine.Clock.Wall(); err != nil {
-				return // nothing is published where the clock is refused
+				return // A host whose clock is refused could accept no publish, so it should not lead.
 			}
 			campaign(f.engine, candidate{shard: p.Shard, run: run, oldLeader: other}, engine.BootstrapTerm)
 		}

@@ -8,20 +8,22 @@ import (
 	"github.com/tierq/tierq/host/internal/engine"
 )
 
-// A spare follower lacks the last entries, so it cannot win the election after its leader's end. If the spare campaigns
-// first, the replica that refuses its vote campaigns at once, and does not wait for its own turn or timeout.
+// In a shard of full replicas, the followers that no quorum needs get their entries a little later. Such a follower
+// cannot win the election after a leader's crash, because its log is shorter. If it campaigns first, the replica that
+// refuses its vote campaigns at once, and does not wait for its own turn or timeout.
 
-// voteRequests is the latest request for a vote or a pre-vote that a replica has got. Safe for concurrent use.
+// voteRequests remembers the latest term in which a replica was asked for a vote or a pre-vote. Safe for concurrent
+// use.
 type voteRequests struct {
 	mu      sync.Mutex
 	term    uint64
-	shorter uint64 // the candidate, if every candidate of the term has had a shorter log; else 0
+	shorter uint64 // the first candidate, if every candidate of the term has a shorter log; else 0
 }
 
 // ballots holds the vote requests of each replica.
 var ballots = engine.NewSlot[voteRequests]()
 
-// received takes a request, and the replica's own last entry.
+// received records a vote request. index and term are those of the replica's own last entry.
 func (v *voteRequests) received(m *raftpb.Message, index, term uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -35,8 +37,9 @@ func (v *voteRequests) received(m *raftpb.Message, index, term uint64) {
 	}
 }
 
-// refused takes the replica's refusal, and reports whether the log was the reason. The engine does not answer a
-// request of a later term while it hears its leader, so both replicas have then lost that leader.
+// refused reports whether the replica has sent a rejection because the candidate's log is shorter. Dragonboat does not
+// answer a request of a later term while it hears its leader, so a rejection shows that both replicas have lost that
+// leader.
 func (v *voteRequests) refused(m *raftpb.Message) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -50,7 +53,7 @@ func (v *voteRequests) refused(m *raftpb.Message) bool {
 	return true
 }
 
-// noteCandidate takes a message that the engine is about to get.
+// noteCandidate records a vote request that the engine is about to get.
 func (o *Observer) noteCandidate(m *raftpb.Message) {
 	if m.Type != raftpb.RequestVote && m.Type != raftpb.RequestPreVote {
 		return
@@ -61,14 +64,16 @@ func (o *Observer) noteCandidate(m *raftpb.Message) {
 	}
 }
 
-// Sent takes the messages that the engine sends.
+// Sent looks at the messages that the engine sends. If a replica rejects a candidate because of a shorter log, Sent
+// makes that replica campaign at once.
 func (o *Observer) Sent(messages []raftpb.Message) {
 	for i := range messages {
 		m := &messages[i]
 		if !m.Reject || m.Type != raftpb.RequestVoteResp && m.Type != raftpb.RequestPreVoteResp {
 			continue
 		}
-		// Among five voters, two that miss the leader are no quorum, and must not depose it.
+		// Among five voters, two that miss the leader are no quorum, and must not depose it. So a rejected pre-vote
+		// counts only among three.
 		needed := o.tracker.FollowersNeeded(m.ShardID)
 		if needed == 0 || needed > 1 && m.Type == raftpb.RequestPreVoteResp {
 			continue

@@ -29,12 +29,12 @@ func (o *Observer) Received(m *raftpb.Message) {
 	o.repeatTimeoutNow(m)
 }
 
-// timeoutNowEvery is how often a replica is told again that it is to take the lead.
+// timeoutNowEvery is the pause between two repeats of a TimeoutNow message.
 const timeoutNowEvery = 25 * time.Millisecond
 
-// repeatTimeoutNow takes a message that the engine is about to get. The engine ignores a leader's only TimeoutNow while the
-// replica has entries to apply, and the shard then stands still until the leader gives up. So the replica gets the
-// message again, for the first half of that time.
+// repeatTimeoutNow repeats a leader's TimeoutNow message to the local replica, for half an election timeout. The leader
+// sends that message only once, and dragonboat ignores it while the replica has entries to apply. The shard would then
+// accept no proposal until the leader gives the transfer up.
 func (o *Observer) repeatTimeoutNow(m *raftpb.Message) {
 	if m.Type != raftpb.TimeoutNow {
 		return
@@ -44,7 +44,7 @@ func (o *Observer) repeatTimeoutNow(m *raftpb.Message) {
 	if !o.engine.Enter() {
 		return
 	}
-	go func() { // The host's close waits at the gate.
+	go func() { // Engine.Close waits for this goroutine.
 		defer o.engine.Leave()
 		for time.Sleep(timeoutNowEvery); time.Now().Before(end); time.Sleep(timeoutNowEvery) {
 			if leader, term := o.engine.OwnLeader(again.ShardID); uint64(leader) != again.From || term != again.Term {

@@ -11,20 +11,21 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// candidate is a shard whose leader has ended.
+// candidate is this host's replica of a shard whose leader is lost.
 type candidate struct {
 	shard     uint64
 	run       *engine.Replica
 	oldLeader queue.ReplicaID
 	term      uint64
-	rank      int // of this host's replica among those that may lead
+	rank      int // this replica's place in the order of the ranks replicas that may lead
 	ranks     int
 
 	standings quarantine.Shard
 }
 
-// setRank finds the rank of this host's replica: which goes first differs from shard to shard, so that one host does not get all of them. It
-// returns false if there is no quorum, or the replica may not lead.
+// setRank decides in which order the replicas on the hosts in agree campaign. The order differs from shard to shard, so
+// that one host does not get all leaders. It returns false if those hosts have no quorum, or this host's replica may
+// not lead.
 func (c *candidate) setRank(p catalog.Placement, agree map[uint64]bool) bool {
 	voters, with := 0, 0
 	var may []queue.ReplicaID
@@ -51,13 +52,13 @@ func (c *candidate) setRank(p catalog.Placement, agree map[uint64]bool) bool {
 	return true
 }
 
-// attempt is one attempt at an election.
+// attempt is one campaign of a candidate, at a time after the crash was found.
 type attempt struct {
 	at time.Duration
 	candidate
 }
 
-// planElections says when this host's replica of each shard tries.
+// planElections returns the campaigns of this host's replicas, sorted by time. random returns a number in [0, 1).
 func planElections(shards []candidate, random func() float64) []attempt {
 	var out []attempt
 	for i, s := range shards {
@@ -78,7 +79,8 @@ func planElections(shards []candidate, random func() float64) []attempt {
 // GoesFirst reports whether this host's replica may campaign at once, after its leader has fallen silent. It returns
 // false if another replica has the first turn. alive are the hosts whose votes can be expected.
 func GoesFirst(
-	p catalog.Placement, run *engine.Replica, oldLeader queue.ReplicaID, standings quarantine.Shard, alive map[uint64]bool,
+	p catalog.Placement, run *engine.Replica, oldLeader queue.ReplicaID, standings quarantine.Shard,
+	alive map[uint64]bool,
 ) bool {
 	c := candidate{shard: run.Shard, run: run, oldLeader: oldLeader, standings: standings}
 	return !c.setRank(p, alive) || c.rank == 0

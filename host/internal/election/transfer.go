@@ -21,7 +21,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// LeaderTransfer passes the lead of shards to other replicas.
+// LeaderTransfer moves the leadership of shards to other replicas.
 type LeaderTransfer struct {
 	*env.Env
 	engine     *engine.Engine
@@ -41,13 +41,15 @@ func NewLeaderTransfer(e *env.Env, o Options) *LeaderTransfer {
 const (
 	// drainsAtOnce bounds the shards that get another leader at the same time.
 	drainsAtOnce = 64
-	// TransferAttempts is how often Drain asks for a transfer. The engine drops a transfer after an election timeout.
+	// TransferAttempts is how often a transfer is requested before a host stops or a replica leaves. Dragonboat gives
+	// each transfer up after an election timeout.
 	TransferAttempts = 3
-	// applyTimeout bounds how long Drain waits for what was proposed to a shard.
+	// applyTimeout bounds how long PauseAndTransfer waits for the proposals in flight.
 	applyTimeout = 500 * time.Millisecond
 )
 
-// Transfer implements RaftHost.TransferLeader.
+// Transfer asks for another leader of a shard that this host's replica leads or follows, and waits until that replica
+// knows the new leader. The new leader must be a sound full replica. After an error the transfer may still happen.
 func (t *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.ReplicaID) error {
 	p, _ := t.roster.Placement(shard)
 	if r, ok := p.Replica(to); ok && r.Birth == catalog.BirthWitness {
@@ -72,7 +74,8 @@ func (t *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.Re
 	}
 }
 
-// Drain implements RaftHost.Drain.
+// Drain transfers the leadership of all shards that this host leads, so that a stop does not interrupt them. It ends
+// with ctx, and returns how many shards this host still leads.
 func (t *LeaderTransfer) Drain(ctx context.Context) (led int) {
 	var failed atomic.Int64
 	var tasks sync.WaitGroup
@@ -94,7 +97,7 @@ func (t *LeaderTransfer) Drain(ctx context.Context) (led int) {
 	return int(failed.Load())
 }
 
-// HandOver implements RaftHost.HandOver.
+// HandOver is one attempt of PauseAndTransfer. The error is STALE_LEADER if this host does not lead the shard.
 func (t *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
 	run, err := t.engine.FullReplica(shard)
 	if err != nil {
@@ -106,10 +109,13 @@ func (t *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.Re
 	return t.PauseAndTransfer(ctx, run, to, 1)
 }
 
-// PauseAndTransfer transfers a shard's lead while no proposal is on its way. The engine's transfer is one message, which a
-// replica ignores while it has committed entries to apply: under load, nearly always. The old leader would then refuse
-// every proposal for an election timeout, and lead on.
-func (t *LeaderTransfer) PauseAndTransfer(ctx context.Context, run *engine.Replica, to queue.ReplicaID, attempts int) error {
+// PauseAndTransfer blocks a shard's proposals, waits for those in flight, and then transfers the leadership. The pause
+// is needed because Raft's transfer is one message, which a replica ignores while it has committed entries to apply.
+// Under load that is nearly always so, and the old leader would refuse every proposal for an election timeout, and then
+// lead on.
+func (t *LeaderTransfer) PauseAndTransfer(
+	ctx context.Context, run *engine.Replica, to queue.ReplicaID, attempts int,
+) error {
 	if t.onHandOver != nil {
 		defer t.onHandOver(ctx, run.Shard)()
 	}
@@ -128,8 +134,8 @@ func (t *LeaderTransfer) PauseAndTransfer(ctx context.Context, run *engine.Repli
 	return err
 }
 
-// awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to learn
-// the commit index and apply the entries.
+// awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to
+// learn the commit index and apply the entries.
 func (t *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -158,8 +164,9 @@ func (t *LeaderTransfer) Successor(run *engine.Replica) (to queue.ReplicaID) {
 	return to
 }
 
-// TakeFromUnreachable takes the lead from hosts whose peer port this host cannot reach. Such a leader gets no forwarded
-// call and no report of a copy. It cannot hand over by itself, because it does not hear who could lead.
+// TakeFromUnreachable requests the leadership of the shards whose leader's peer port this host cannot reach. Such a
+// leader gets no forwarded calls and no copy reports. It cannot transfer the leadership by itself, because it does not
+// learn who could lead.
 func (t *LeaderTransfer) TakeFromUnreachable() {
 	if v := t.roster.Verdict(); len(v.Cut) == 0 || v.Of(t.HostID).State == health.CutOff {
 		return
@@ -167,7 +174,8 @@ func (t *LeaderTransfer) TakeFromUnreachable() {
 	for run := range t.engine.Replicas() {
 		leader, _ := t.engine.OwnLeader(run.Shard)
 		leaderHost, _ := t.roster.HostOf(run.Shard, leader)
-		// If neither host hears the other one and neither is to blame, they would take the lead from each other.
+		// The leader must be heard, or be the host that is cut off. Otherwise two hosts that cannot hear each other
+		// would take the leadership back and forth.
 		c := t.roster.Condition(leaderHost)
 		if t.roster.PeerCut(leaderHost) && (c.Heard || c.State == health.CutOff) && t.canTakeLead(run, leaderHost) {
 			if err := t.engine.RequestTransfer(run.Shard, run.ID); err != nil {
@@ -177,11 +185,13 @@ func (t *LeaderTransfer) TakeFromUnreachable() {
 	}
 }
 
-// canTakeLead says whether this host's replica could lead at once. The leader takes no proposal during the attempt.
+// canTakeLead reports whether this host's replica is sound and nearly up to date. A transfer to a replica that lags
+// would block the shard's proposals for long.
 func (t *LeaderTransfer) canTakeLead(run *engine.Replica, leaderHost uint64) bool {
 	p, _ := t.roster.Placement(run.Shard)
 	r, _ := p.Replica(run.ID)
-	report, _ := t.peers.Reported(leaderHost, run.Shard) // There is none if either replica has started since the cut.
+	// There is no report if either replica has started since the link was cut.
+	report, _ := t.peers.Reported(leaderHost, run.Shard)
 	return r.Birth != catalog.BirthWitness && r.Votes() && t.standings.Stays(run.Shard, run.ID) &&
 		!t.standings.Withholds(run.Shard, run.ID) && t.engine.Durable(run.Shard)+moves.MaxLag >= report.LastIndex
 }

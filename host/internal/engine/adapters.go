@@ -12,14 +12,14 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// What the engine is to the packages under internal, which know no dragonboat.
+// This file implements the interfaces through which packages without dragonboat, such as fleetview, use the engine.
 
-// HostOf implements roster.Local.
+// HostOf returns the host of a replica, if the engine has seen that replica in a membership or a message.
 func (e *Engine) HostOf(shard uint64, id queue.ReplicaID) (uint64, bool) {
 	return e.registry.HostOf(shard, uint64(id))
 }
 
-// Applied implements standing.Local.
+// Applied returns the applied index of this host's full replica of a shard, and whether that replica runs.
 func (e *Engine) Applied(shard uint64) (index uint64, runs bool) {
 	run, err := e.FullReplica(shard)
 	if err != nil {
@@ -28,18 +28,19 @@ func (e *Engine) Applied(shard uint64) (index uint64, runs bool) {
 	return run.applied.Load(), true
 }
 
-// Withheld implements standing.Local.
+// Withheld reports whether this host's replica of a shard must serve nothing, and whether that replica runs.
 func (e *Engine) Withheld(shard uint64) (withheld, runs bool) {
 	v, runs := e.replicas.Load(shard)
 	return runs && v.(*Replica).Withheld(), runs
 }
 
-// FirstIndex implements standing.Local.
+// FirstIndex returns the first index in the log of this host's replica of a shard.
 func (e *Engine) FirstIndex(shard uint64) (uint64, error) {
 	own, _ := e.SelfReplica(shard)
 	return e.FirstIndexOf(shard, uint64(own))
 }
 
+// FirstIndexOf is FirstIndex, but fails if the running replica has another id.
 func (e *Engine) FirstIndexOf(shard, replica uint64) (first uint64, err error) {
 	err = e.readLog(shard, replica, func(log dragonboat.ReadonlyLogReader) error {
 		first, _ = log.GetRange()
@@ -48,7 +49,7 @@ func (e *Engine) FirstIndexOf(shard, replica uint64) (first uint64, err error) {
 	return first, err
 }
 
-// Term implements flow.Log.
+// Term returns the term of an entry in a running replica's log.
 func (e *Engine) Term(shard, replica, index uint64) (term uint64, err error) {
 	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
 		term, err = r.Term(index)
@@ -57,10 +58,11 @@ func (e *Engine) Term(shard, replica, index uint64) (term uint64, err error) {
 	return term, err
 }
 
-// Entries implements flow.Log.
+// Entries returns the saved entries from first to last of a running replica's log, up to maxBytes. Package flow reads
+// them for a follower that lags.
 func (e *Engine) Entries(shard, replica, first, last, maxBytes uint64) (entries []raftpb.Entry, err error) {
 	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
-		if _, saved := r.GetRange(); saved >= first { // a lone voter commits an entry before it is saved
+		if _, saved := r.GetRange(); saved >= first { // A shard's only voter commits an entry before it is saved.
 			entries, err = r.Entries(first, min(last, saved)+1, maxBytes)
 			return err
 		}
@@ -84,7 +86,7 @@ func (e *Engine) readLog(shard, replica uint64, f func(dragonboat.ReadonlyLogRea
 	return f(r)
 }
 
-// catalogReplica implements roster.Replica.
+// catalogReplica implements fleetview.Replica.
 type catalogReplica struct{ engine *Engine }
 
 // CatalogReplica returns this host's replica of the catalog, as the catalog's client uses it.

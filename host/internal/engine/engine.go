@@ -43,7 +43,7 @@ type Options struct {
 	Registerer                   prometheus.Registerer
 }
 
-// Engine is this host's Raft engine and the replicas that run in it. It knows nothing of the catalog's content.
+// Engine is this host's NodeHost, and the table of the replicas that run in it.
 type Engine struct {
 	*env.Env
 	opts     Options
@@ -55,25 +55,26 @@ type Engine struct {
 	progress *progress
 	stall    *stall
 	backlogs *flow.BacklogPool
-	replicas sync.Map     // shard → *running
-	size     atomic.Int64 // of replicas
+	replicas sync.Map     // shard → *Replica
+	size     atomic.Int64 // the number of entries in replicas
 
-	Catalog        *catalog.Machine
-	CatalogApplied task.Signal // this host's replica of the catalog has changed, or begun
+	Catalog *catalog.Machine
+	// CatalogApplied is notified when the catalog's replica has applied a change, and when a replica has started.
+	CatalogApplied task.Signal
 
-	// Set by wire.
+	// The owner sets Clock and OnUse before Open.
 	Clock *clock.Clock
 	OnUse func(*Replica) // wakes a sleeping replica before it is given work
 
-	// Set by open.
+	// Open sets the fields from here to deliver.
 	nodeHost *dragonboat.NodeHost
 	sender   *flow.Sender
-	raftLog  atomic.Pointer[wal.Log] // nil with a stock log
-	// diskHasFailed says that the last process has ended by an error of the disk. Set before the engine opens.
+	raftLog  atomic.Pointer[wal.Log] // see RaftLog
+	// diskHasFailed is Hooks.DiskFailed.
 	diskHasFailed bool
 	deliver       atomic.Pointer[func(raftpb.Message)] // hands a message to the engine
 
-	conflictAt atomic.Int64 // unix seconds of the last report
+	conflictAt atomic.Int64 // when conflict last logged, in Unix seconds
 }
 
 // New returns an engine that runs nothing yet. It touches no file and no port before Open.
@@ -112,7 +113,7 @@ func (e *Engine) Replicas() iter.Seq[*Replica] {
 	}
 }
 
-// FullReplica returns this host's full replica of a shard.
+// FullReplica returns this host's running full replica of a shard. The error is NOT_REPLICA or SHUTTING_DOWN.
 func (e *Engine) FullReplica(shard uint64) (*Replica, error) {
 	if e.Tasks.Stopped() {
 		return nil, task.ShuttingDown()
@@ -124,14 +125,15 @@ func (e *Engine) FullReplica(shard uint64) (*Replica, error) {
 	return r.(*Replica), nil
 }
 
-// using is running for a replica that is about to be given work. It wakes a replica that sleeps.
+// using is FullReplica for a replica that is about to get a proposal or a read. It wakes a replica that sleeps, and
+// keeps the replica from going cold.
 func (e *Engine) using(shard uint64) (*Replica, error) {
 	run, err := e.FullReplica(shard)
 	if err != nil {
 		return nil, err
 	}
 	if !run.Touch(e.Tasks.Uptime()) {
-		return nil, NoLeader(shard, nil) // It has just gone cold.
+		return nil, NoLeader(shard, nil) // The replica has just gone cold.
 	}
 	e.OnUse(run)
 	return run, nil
@@ -140,7 +142,7 @@ func (e *Engine) using(shard uint64) (*Replica, error) {
 // Count returns how many replicas run.
 func (e *Engine) Count() int { return int(e.size.Load()) }
 
-// Reader implements RaftHost.Reader.
+// Reader returns the state of this host's full replica of a queue's shard, once that state is open.
 func (e *Engine) Reader(shard uint64) (queue.Reader, bool) {
 	r, ok := e.replicas.Load(shard)
 	if !ok {
@@ -149,7 +151,7 @@ func (e *Engine) Reader(shard uint64) (queue.Reader, bool) {
 	return r.(*Replica).state.get()
 }
 
-// SelfReplica implements RaftHost.SelfReplica.
+// SelfReplica returns the id of this host's replica of a shard, full or witness, while that replica runs.
 func (e *Engine) SelfReplica(shard uint64) (queue.ReplicaID, bool) {
 	r, ok := e.replicas.Load(shard)
 	if !ok {
@@ -162,7 +164,8 @@ func (e *Engine) SelfReplica(shard uint64) (queue.ReplicaID, bool) {
 // and may be in memory only.
 type LogMarks struct{ Commit, Last, Snapshot uint64 }
 
-// LogMarks implements RaftHost.LogMarks.
+// LogMarks returns the marks of this host's replica at one moment. It returns false if the replica does not run, or if
+// RaftLog is nil.
 func (e *Engine) LogMarks(shard uint64) (LogMarks, bool) {
 	l := e.raftLog.Load()
 	id, ok := e.SelfReplica(shard)
@@ -173,13 +176,13 @@ func (e *Engine) LogMarks(shard uint64) (LogMarks, bool) {
 	return LogMarks{Commit: r.Commit, Last: r.Last, Snapshot: r.SnapshotIndex}, ok
 }
 
-// Stamp implements RaftHost.Stamp.
+// Stamp returns the timestamp for a shard's next command, which is the Stamp of Time.
 func (e *Engine) Stamp(shard uint64) (queue.Stamp, error) {
 	t, err := e.Time(shard)
 	return t.Stamp, err
 }
 
-// Time implements RaftHost.Time.
+// Time returns the present for a shard. The error is CLOCK_SKEW while this host's clock differs from the fleet's.
 func (e *Engine) Time(shard uint64) (clock.ShardTime, error) {
 	if run, ok := e.Replica(shard); ok {
 		return e.Clock.TimeOf(&run.clock)
@@ -187,12 +190,13 @@ func (e *Engine) Time(shard uint64) (clock.ShardTime, error) {
 	return e.Clock.TimeOf(nil)
 }
 
-// Deadline gives ctx the default deadline if it has none, because the engine demands a deadline.
+// Deadline gives ctx the default timeout of proposals if it has no deadline, because dragonboat demands one.
 func (e *Engine) Deadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	return task.WithDefaultTimeout(ctx, e.ProposeTimeout)
 }
 
-// conflict logs that a message claims another host for a replica. Each such message calls it, so it logs once in 10 s.
+// conflict logs that a message claims a second host for a replica. It is called for each such message, and so logs only
+// once in 10 s.
 func (e *Engine) conflict(shard, replica, hostID, claimed uint64) {
 	now := time.Now().Unix()
 	if last := e.conflictAt.Load(); now-last < 10 || !e.conflictAt.CompareAndSwap(last, now) {
@@ -204,8 +208,8 @@ func (e *Engine) conflict(shard, replica, hostID, claimed uint64) {
 		zap.Uint64("claimedBy", claimed))
 }
 
-// OwnReport is the part of a replica's report that says how far the replica is. It does not touch the state, which an
-// install may hold.
+// OwnReport returns a replica's leader, term, last index and applied index. It does not touch the state machine, whose
+// lock may be held for long by the install of a snapshot.
 func (e *Engine) OwnReport(run *Replica) peer.ShardReport {
 	leader, term := e.OwnLeader(run.Shard)
 	run.lastMu.Lock()
@@ -215,7 +219,7 @@ func (e *Engine) OwnReport(run *Replica) peer.ShardReport {
 	}
 }
 
-// Inject hands this host's engine a message as if another host had sent it.
+// Inject hands this host's engine a message as if another host had sent it. It does nothing while the engine is closed.
 func (e *Engine) Inject(m raftpb.Message) {
 	deliver := e.deliver.Load()
 	if deliver == nil || !e.gate.enter() {
@@ -225,7 +229,8 @@ func (e *Engine) Inject(m raftpb.Message) {
 	(*deliver)(m)
 }
 
-// Connect takes the engine's own handler of messages that come from elsewhere.
+// Connect gives the engine its own handler of arriving messages, which Inject calls. The transport's factory calls
+// Connect, because only the factory is given that handler.
 func (e *Engine) Connect(requests raftio.MessageHandler, deployment uint64) {
 	deliver := func(m raftpb.Message) {
 		requests(raftpb.MessageBatch{
@@ -235,7 +240,7 @@ func (e *Engine) Connect(requests raftio.MessageHandler, deployment uint64) {
 	e.deliver.Store(&deliver)
 }
 
-// termsSaved takes the updates that the log has made durable.
+// termsSaved records the terms of the updates that the log has made durable, for SavedTerm.
 func (e *Engine) termsSaved(updates []raftpb.Update) {
 	for i := range updates {
 		if u := &updates[i]; u.Term != 0 {
@@ -246,8 +251,8 @@ func (e *Engine) termsSaved(updates []raftpb.Update) {
 	}
 }
 
-// SavedTerm is the last term that a shard's replica has saved since its start; 0 if the replica does not run. A leader
-// has always saved a term since its start.
+// SavedTerm returns the last term that a shard's replica has saved since its start, or 0 if the replica does not run. A
+// leader has always saved a term since its start.
 func (e *Engine) SavedTerm(shard uint64) uint64 {
 	if v, ok := e.replicas.Load(shard); ok {
 		return v.(*Replica).savedTerm.Load()
@@ -255,7 +260,8 @@ func (e *Engine) SavedTerm(shard uint64) uint64 {
 	return 0
 }
 
-// Durable is the last index of a shard that this host has on disk; 0 if its replica does not run.
+// Durable returns the last index that this host's full replica of a shard has on disk, or 0 if the replica does not
+// run.
 func (e *Engine) Durable(shard uint64) uint64 {
 	run, err := e.FullReplica(shard)
 	if err != nil {

@@ -18,7 +18,8 @@ const engineIDFile = "NODEHOST.ID"
 
 var errFlagChecksum = errors.New("does not match its checksum")
 
-// readFlagFile returns a flag file of the engine, with the checksum at its beginning.
+// readFlagFile reads one of the small files in which dragonboat records what a directory belongs to, and verifies its
+// checksum. The result begins with that checksum.
 func readFlagFile(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -31,9 +32,9 @@ func readFlagFile(path string) ([]byte, error) {
 	return data, nil
 }
 
-// CheckFlagFiles completes a first start that a crash has interrupted. The engine writes its two flag files in place,
-// and only if they are missing. A host with an empty journal has no data that the files could protect, so it removes
-// a damaged file. Any other host refuses to start.
+// CheckFlagFiles repairs the flag files of a first start that a crash has interrupted. Dragonboat writes these two
+// files in place, and only if they are missing. unused says that the host has never had a replica: there are no data
+// that the files could protect then, so a damaged file is removed. For any other host, a damaged file is an error.
 func (e *Engine) CheckFlagFiles(unused bool) error {
 	for _, name := range []string{statusFile, engineIDFile} {
 		path := filepath.Join(e.DataDir, datadir.RaftDir, name)

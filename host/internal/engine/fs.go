@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// witnessSnapshotName begins the name of the temporary file in which the engine builds a snapshot for a witness.
+	// witnessSnapshotName is the prefix of the temporary file in which dragonboat builds a snapshot for a witness.
 	witnessSnapshotName = "dragonboat-witness-snapshot"
-	// memoryDir begins the paths that an engineFS keeps in memory. No real path has a NUL.
+	// memoryDir is the prefix of the paths that an engineFS keeps in memory. No real path contains a NUL.
 	memoryDir = "\x00memory"
 )
 
-// engineFS is the Raft engine's file system: the real one, but with the snapshots for witnesses in memory. The engine
-// would write each of them to the system's temporary directory, and never remove it. A container with a read-only root
-// has no such directory, so a witness behind a cut of the log would never catch up.
+// engineFS is the file system that dragonboat uses. It is the real one, but keeps the snapshots for witnesses in
+// memory. Dragonboat would write each of them to the system's temporary directory, and never remove it. A container
+// with a read-only root has no such directory, so a witness that needs a snapshot would never catch up.
 type engineFS struct {
 	vfs.FS
 	memory vfs.FS
 	root   string   // the engine's directory, as an absolute path
-	synced sync.Map // the directories above the replicas' that this process has synced; there are a few hundred
+	synced sync.Map // the parents of replicas' directories that this process has synced; there are a few hundred
 }
 
 func newEngineFS(root string) *engineFS {
@@ -58,9 +58,9 @@ func (fs *engineFS) MkdirAll(dir string, perm os.FileMode) error {
 	return fs.FS.MkdirAll(dir, perm)
 }
 
-// Rename gives a snapshot its final name, and first makes the path to the replica's directory durable. The engine
-// syncs a directory's name only right after creating it. If that process was killed in between, a power loss would take
-// the snapshot away while the log still names it.
+// Rename gives a snapshot its final name, and first syncs the parents of the replica's directory. Dragonboat syncs a
+// parent only right after it has created the child. If an earlier process was killed between these two steps, a power
+// loss would remove the snapshot while the log still names it.
 func (fs *engineFS) Rename(from, to string) error {
 	if filepath.Ext(to) != "" { // The engine also replaces a file within a snapshot.
 		return fs.FS.Rename(from, to)
@@ -83,7 +83,7 @@ func (fs *engineFS) Create(name string) (vfs.File, error) { return fs.holder(nam
 // OpenDir implements vfs.FS.
 func (fs *engineFS) OpenDir(name string) (vfs.File, error) { return fs.holder(name).OpenDir(name) }
 
-// Open gives a file in memory for one reading: Close removes the file.
+// Open opens a file. A file in memory can be read only once, because Close removes it.
 func (fs *engineFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	holder := fs.holder(name)
 	f, err := holder.Open(name, opts...)
@@ -93,6 +93,7 @@ func (fs *engineFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) 
 	return readOnce{f, func() error { return holder.Remove(name) }}, nil
 }
 
+// readOnce is a file that is removed when it is closed.
 type readOnce struct {
 	vfs.File
 	remove func() error

@@ -7,18 +7,19 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// gate keeps calls out of the engine while it closes and frees what they use. Entering never waits: a call inside may
-// wait for the engine, whose own goroutines enter too.
+// gate keeps calls out of the engine while the engine closes and frees what they use. It works like a read-write lock
+// whose readers fail instead of waiting. They must not wait, because a call inside may wait for the engine's own
+// goroutines, which enter too.
 type gate struct {
-	inside atomic.Int64 // how many are inside, and gateClosed
-	empty  task.Signal  // one token when the last one has left a closed gate
+	inside atomic.Int64 // the number of calls inside, plus gateClosed once the gate is closed
+	empty  task.Signal  // is notified when the last call has left a closed gate
 }
 
 const gateClosed = 1 << 62
 
 func newGate() *gate { return &gate{empty: task.NewSignal()} }
 
-// Enter must be followed by leave if it returned true.
+// enter returns false if the gate is closed. Otherwise the caller must call leave.
 func (g *gate) enter() bool {
 	if g.inside.Add(1) < gateClosed {
 		return true
@@ -33,7 +34,7 @@ func (g *gate) leave() {
 	}
 }
 
-// Close keeps the others out and waits for those inside. Call it once.
+// close keeps later calls out, and waits for those inside. Call it once.
 func (g *gate) close() {
 	if g.inside.Add(gateClosed) == gateClosed {
 		return
@@ -41,13 +42,13 @@ func (g *gate) close() {
 	<-g.empty
 }
 
-// proposalBlocks keeps proposals to single shards out, for as long as they are held.
+// proposalBlocks is the set of shards that accept no proposals, because their leadership is being transferred.
 type proposalBlocks struct {
 	mu     sync.RWMutex
-	shards map[uint64]int // how often each is held
+	shards map[uint64]int // the number of blocks on each shard
 }
 
-// block keeps proposals to a shard out, until free. Those that were let in are in the engine when it returns.
+// block refuses proposals to a shard until unblock. It waits for the calls of propose that are under way.
 func (b *proposalBlocks) block(shard uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -65,7 +66,7 @@ func (b *proposalBlocks) unblock(shard uint64) {
 	}
 }
 
-// propose calls f, which must not wait for anything, unless the shard is held.
+// propose calls f and returns true, unless the shard is blocked. f must not wait for anything.
 func (b *proposalBlocks) propose(shard uint64, f func()) bool {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -13,24 +13,23 @@ import (
 	"github.com/tierq/tierq/host/internal/datadir"
 )
 
-// The engine keeps its data in <dir>/<hostname>/…, records that hostname in <dir>/dragonboat.ds, and refuses
-// to start, or starts on an empty directory, once the machine has another name: a container's has one at each
-// start. It has no option for it, so the data are moved to the new name before the engine looks.
+// Dragonboat keeps its data in <dir>/<hostname>/…, and records that hostname in <dir>/dragonboat.ds. If the machine
+// gets another name, as a container does at each start, dragonboat refuses to start or starts on an empty directory. No
+// option turns that off, so this file moves the data to the new name before the engine opens.
 
-// statusFile is the engine's record of what a data directory belongs to: statusHashBytes of a checksum, then a
-// raftpb.RaftDataStatus.
+// statusFile is dragonboat's record of the machine that a data directory belongs to. It holds a checksum of
+// statusHashBytes, and then a raftpb.RaftDataStatus.
 const (
 	statusFile      = "dragonboat.ds"
 	statusHashBytes = 8
 )
 
-// AdoptHostname makes the engine's data in dir, a NodeHostDir or WALDir, those of this machine's present
-// hostname. It returns the name that they were kept under if that was another one, else "", also for a
-// directory that the engine has never used.
+// AdoptHostname moves dragonboat's data in dir, a NodeHostDir or WALDir, to this machine's present hostname. It returns
+// the former name, or "" if the name is unchanged or the directory was never used.
 //
-// The caller must hold the lock of the data directory, and call it before NewNodeHost. A crash in the middle
-// leaves a directory that the next call completes. On an error the data are as they were, or half way to where
-// the next call takes them; the error says what an operator has to look at.
+// The caller must hold the lock of the data directory, and call it before NewNodeHost. After a crash or an error, the
+// data are unchanged or partly moved, and the next call completes the move. An error says what an operator has to
+// check.
 func AdoptHostname(dir string) (former string, err error) {
 	hostname, err := os.Hostname()
 	if err != nil {
@@ -51,12 +50,12 @@ func adoptHostname(dir, hostname string) (former string, err error) {
 	if err != nil {
 		return "", err
 	}
-	// Exactly: the engine forgives another case in the record, and then opens a directory of that case.
+	// The comparison minds the case. Dragonboat ignores the case in its record, but not in the directory's name.
 	if status.Hostname == "" || status.Hostname == hostname {
 		return "", nil
 	}
-	// The data move first. If the record did, a crash before the move would give the engine an empty directory
-	// under a name that it has no reason to doubt.
+	// The data move before the record changes. In the other order, a crash between the steps would give the engine an
+	// empty directory under a name that it trusts.
 	former = status.Hostname
 	if err := moveHostDir(dir, former, hostname); err != nil {
 		return "", err
@@ -68,7 +67,7 @@ func adoptHostname(dir, hostname string) (former string, err error) {
 	return former, nil
 }
 
-// checkHostname refuses a name that cannot be one directory's; the engine panics on an empty one.
+// checkHostname refuses a name that is not a single path element. Dragonboat panics on an empty name.
 func checkHostname(name string) error {
 	if name != filepath.Base(name) || name == "." || name == ".." {
 		return fmt.Errorf("adopt hostname: %q cannot be a directory name: give this machine a hostname", name)
@@ -76,8 +75,7 @@ func checkHostname(name string) error {
 	return nil
 }
 
-// moveHostDir renames <dir>/<from> to <dir>/<to>, durably. That only <to> exists means that an earlier call
-// did it.
+// moveHostDir renames <dir>/<from> to <dir>/<to>, durably. If only <to> exists, an earlier call has renamed it.
 func moveHostDir(dir, from, to string) error {
 	if err := checkHostname(from); err != nil {
 		return err
@@ -93,15 +91,18 @@ func moveHostDir(dir, from, to string) error {
 	}
 	switch {
 	case hasOld && hasNew && !sameEntry(oldPath, newPath):
-		return fmt.Errorf("adopt hostname: both %s and %s exist, and %s names the first: move away the one that is left over from a failed start", oldPath, newPath, statusFile)
+		return fmt.Errorf("adopt hostname: both %s and %s exist, and %s names the first: "+
+			"move away the one that is left over from a failed start", oldPath, newPath, statusFile)
 	case !hasOld && !hasNew:
-		return fmt.Errorf("adopt hostname: %s says that the data are in %s, which does not exist: restore it, or replace this host with a fresh one", statusFile, oldPath)
+		return fmt.Errorf("adopt hostname: %s says that the data are in %s, which does not exist: "+
+			"restore it, or replace this host with a fresh one", statusFile, oldPath)
 	case hasOld:
 		if err := os.Rename(oldPath, newPath); err != nil {
 			return fmt.Errorf("adopt hostname: %w", err)
 		}
 	}
-	// Also when an earlier call renamed: it may have died before its sync.
+	// The sync is needed even if an earlier call has renamed the directory, because that call may have died before its
+	// sync.
 	return datadir.SyncDirectory(dir)
 }
 
@@ -124,7 +125,7 @@ func readStatus(path string) (raftpb.RaftDataStatus, error) {
 	return status, nil
 }
 
-// writeStatus replaces the record at path, durably: after a crash there is the old one or the new one, whole.
+// writeStatus replaces the record at path, durably and atomically.
 func writeStatus(path string, status raftpb.RaftDataStatus) error {
 	body, err := status.Marshal()
 	if err != nil {

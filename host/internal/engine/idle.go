@@ -7,20 +7,21 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// idleness says when a running replica was last needed, as times since the host's start.
+// idleness records when a running replica was last needed, as the host's uptime.
 type idleness struct {
-	applied atomic.Int64 // it started, or applied an entry
-	touched atomic.Int64 // a call or a message needed it; stopping: it goes cold
+	applied atomic.Int64 // when the replica started, or last applied an entry
+	touched atomic.Int64 // when a call or a message last needed the replica; stopping once it goes cold
 	rest    atomic.Uint32
 }
 
 const (
 	stopping = -1
-	// touchGrain saves a busy replica most writes of idleness.touched.
+	// touchGrain is the precision of idleness.touched. It saves a busy replica most writes of that field.
 	touchGrain = 10 * time.Millisecond
 )
 
-// Touch keeps the replica from going cold for leastIdle. It returns false if that is too late.
+// Touch records that a call or a message needs the replica, which keeps the replica from going cold for about a second.
+// It returns false if the replica is already stopping.
 func (r *Replica) Touch(now time.Duration) bool {
 	i := &r.idle
 	for {

@@ -14,13 +14,13 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// leadership is who leads a shard, as a replica of this host last heard.
+// leadership is a shard's leader and term, as this host's replica last heard of them.
 type leadership struct {
 	replica queue.ReplicaID
 	term    uint64
 }
 
-// leaderCache keeps what the engine told about leaders.
+// leaderCache keeps the last leader that the engine's events have announced for each shard.
 type leaderCache struct {
 	mu      sync.Mutex
 	shards  map[uint64]leadership
@@ -38,7 +38,7 @@ func (c *leaderCache) set(shard uint64, l leadership) {
 	c.changed.Signal()
 }
 
-// get returns who leads a shard; replica 0: that is not known.
+// get returns a shard's last announced leader. Its replica is 0 if no leader is known.
 func (c *leaderCache) get(shard uint64) leadership {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,8 +52,9 @@ func (c *leaderCache) forget(shard uint64) {
 	c.changed.Signal()
 }
 
-// OwnLeader returns the leader that this host's replica knows. The engine's event names a new leader before GetLeaderID
-// does, so a caller that the event has woken gets the event's answer.
+// OwnLeader returns the leader that this host's replica knows, or 0, and the replica's term. Dragonboat announces a new
+// leader by an event before GetLeaderID returns it. The newer of both answers wins, so a caller that the event has
+// woken sees the new leader.
 func (e *Engine) OwnLeader(shard uint64) (queue.ReplicaID, uint64) {
 	if !e.gate.enter() {
 		return 0, 0
@@ -72,7 +73,7 @@ func (e *Engine) OwnLeader(shard uint64) (queue.ReplicaID, uint64) {
 	return queue.ReplicaID(leader), term
 }
 
-// AwaitLeader implements RaftHost.AwaitLeader.
+// AwaitLeader returns nil once this host's replica of a shard knows a leader.
 func (e *Engine) AwaitLeader(ctx context.Context, shard uint64) error {
 	for {
 		changed := e.leaders.changed.Next()
@@ -85,7 +86,7 @@ func (e *Engine) AwaitLeader(ctx context.Context, shard uint64) error {
 	}
 }
 
-// RequestTransfer asks the engine once for another leader, and does not wait.
+// RequestTransfer asks Raft once to transfer a shard's leadership to a replica. It does not wait for the outcome.
 func (e *Engine) RequestTransfer(shard uint64, to queue.ReplicaID) error {
 	if _, err := e.using(shard); err != nil {
 		return err
@@ -101,7 +102,8 @@ func (e *Engine) RequestTransfer(shard uint64, to queue.ReplicaID) error {
 	return nil
 }
 
-// Campaign makes a replica begin an election, if it is still in a term: by the message of a hand-over.
+// Campaign makes a local replica start an election at once, by a TimeoutNow message in the name of another voter. The
+// replica ignores the message if it has left the given term.
 func (e *Engine) Campaign(p catalog.Placement, run *Replica, term uint64) {
 	from := run.ID
 	if i := slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool { return r.ID != run.ID && r.Votes() }); i >= 0 {

@@ -8,12 +8,13 @@ import (
 )
 
 const (
-	// A host is busy if its log has taken busyBytes in the last two to three seconds.
+	// A host counts as busy if its log has written busyBytes in the last two to three seconds.
 	busyBytes = 8 << 20
-	// updateBytes is what each save of a replica counts as beside its entries, so many small commands are load too.
+	// updateBytes is the cost that is added for each save of a replica's entries, so many small commands count as load
+	// too.
 	updateBytes = 4 << 10
-	// startBytes is what the start of a replica counts as. It writes next to nothing, but opening its state and
-	// electing its leader take about as much CPU as a write of this size.
+	// startBytes is the cost that is added for the start of a replica. A start writes almost nothing, but opening the
+	// state and electing a leader take about as much CPU as a write of this size.
 	startBytes = 256 << 10
 )
 
@@ -21,11 +22,11 @@ const (
 // concurrent use.
 type writeLoad struct {
 	mu     sync.Mutex
-	second int64  // of uptime, which bytes[0] counts
+	second int64  // the second of uptime that bytes[0] counts
 	bytes  [3]int // newest first
 }
 
-// add takes a save of the engine, which has so many bytes of commands.
+// add counts one save of the engine, whose commands have the given size.
 func (l *writeLoad) add(now time.Duration, updates []raftpb.Update, bytes int) {
 	for i := range updates {
 		if len(updates[i].EntriesToSave) > 0 {

@@ -8,21 +8,23 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// routeEngineLog sends the engine's log to the hosts' loggers. The engine has one factory of loggers for the process,
-// and panics at a second one. A program that has set its own factory keeps it.
+// routeEngineLog sends dragonboat's log to the hosts' loggers. Dragonboat has one logger factory for the process, and
+// panics at a second one. A program that has set its own factory keeps it.
 var routeEngineLog = sync.OnceFunc(func() {
 	defer func() { _ = recover() }()
 	logger.SetLoggerFactory(func(pkg string) logger.ILogger {
 		l := &engineLog{name: "raft." + pkg, errors: zapcore.WarnLevel}
 		if pkg == "transport" {
-			l.errors = zapcore.DebugLevel // a host that is gone; the peer API says so, once
+			// The transport's errors mean that a host is gone, which the peer API logs once.
+			l.errors = zapcore.DebugLevel
 		}
 		return l
 	})
 })
 
-// engineLog is one package's log. The engine reports each election, each dropped proposal and each lost connection as a
-// warning or worse; these are an ordinary day, so all but its errors are quieted by one level.
+// engineLog is the logger of one of dragonboat's packages. Dragonboat logs each election, dropped proposal and lost
+// connection as a warning or worse. These events are routine, so its errors become warnings, and its other lines become
+// debug lines.
 type engineLog struct {
 	name   string
 	errors zapcore.Level

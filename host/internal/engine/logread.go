@@ -15,25 +15,26 @@ import (
 	"github.com/tierq/tierq/host/internal/flow"
 )
 
-// The engine reads the log for each of its replicas in one pass, and keeps all that it has read until the pass ends.
-// Most of those bodies are never used. The engine's limits differ, so a read shows what it is for.
+// In one pass of its step worker, dragonboat reads log entries for all its replicas, and keeps them in memory until the
+// pass ends. Most of their bodies are never used. Each kind of read gets its own size limit here, so that bodilessLog
+// can tell a read's purpose from its limit.
 const (
-	// offerBytes is the most that the engine reads at once for a follower that lags. A larger entry goes alone.
+	// offerBytes is the limit of a read for a follower that lags. A single larger entry is still read.
 	offerBytes = applyBytes + 1
-	// applyBytes is the same for entries on their way to the state machine.
+	// applyBytes is the limit of a read for the state machine.
 	applyBytes = 4 << 20
-	// termBytes is the limit of a read that wants only an entry's term. A replica that has just started has no entry in
-	// memory, so each of its votes and log lines would read a whole record, while all other shards wait.
+	// termBytes is the limit of a read that needs only an entry's term. A replica that has just started has no entry in
+	// memory, so each of its votes and log lines would otherwise read a whole record, while all other shards wait.
 	termBytes = 0
 
-	// After passOfferBytes in one pass, each further offer reads only shortOfferBytes. A long pass would delay the
-	// heartbeats of all shards.
+	// Once a pass has read passOfferBytes for followers, each further such read is limited to shortOfferBytes. A long
+	// pass would delay the heartbeats of all shards.
 	passOfferBytes  = 32 << 20
 	shortOfferBytes = 64 << 10
 )
 
-// bodilessLog leaves out of the engine's reads the bodies that nobody needs, so those reads take no memory for each
-// partition.
+// bodilessLog wraps the Raft log, and strips the message bodies that nobody needs from the entries that dragonboat
+// reads. The memory of a pass then does not grow with the number of partitions.
 type bodilessLog struct {
 	raftio.ILogDB
 	// committed returns the commit index that the log has for a replica, or 0.
@@ -43,7 +44,7 @@ type bodilessLog struct {
 	// term returns the term of an entry without reading its body, or 0 if the entry must be read.
 	term func(shard, replica, index uint64) (uint64, error)
 
-	offered atomic.Uint64 // bytes that were read for followers since the last save, which ends each pass
+	offered atomic.Uint64 // the bytes read for followers in this pass; the save at the end of each pass resets it
 }
 
 // SaveRaftState implements raftio.ILogDB.
@@ -65,14 +66,15 @@ func (l *bodilessLog) IterateEntries(into []raftpb.Entry, size, shard, replica, 
 	}
 	entries, size, err := l.ILogDB.IterateEntries(into, size, shard, replica, low, high, maxSize)
 	if err == nil && maxSize == applyBytes {
-		// The engine replays the log from its last snapshot, and skips what the state had at its opening.
+		// After a start, the engine replays the log from its last snapshot, and skips the entries that the state
+		// already has.
 		dropBodies(entries, l.opened(shard, replica), func(e *raftpb.Entry) { e.Cmd = nil })
 	}
 	return entries, size, err
 }
 
-// readOffer reads entries for a follower. A full follower gets committed entries from flow's own reads, and a witness
-// gets no bodies at all.
+// readOffer reads entries for a follower, and strips the bodies of the committed ones. Package flow reads those bodies
+// itself when it sends them to a full follower, and a witness gets no bodies at all.
 func (l *bodilessLog) readOffer(into []raftpb.Entry, size, shard, replica, low, high uint64,
 ) ([]raftpb.Entry, uint64, error) {
 	limit := uint64(offerBytes)
@@ -86,13 +88,14 @@ func (l *bodilessLog) readOffer(into []raftpb.Entry, size, shard, replica, low, 
 	l.offered.Add(size)
 	dropBodies(entries, l.committed(shard, replica), flow.Omit)
 	if size > limit {
-		size = max(size, offerBytes+1) // The engine would take a short result below its own limit for a gap.
+		// The engine would mistake a short result below its own limit for a gap in the log.
+		size = max(size, offerBytes+1)
 	}
 	return entries, size, nil
 }
 
-// dropBodies applies drop to the entries up to an index. A change of membership keeps a copy of its body, because the
-// original would keep its whole record in memory.
+// dropBodies calls drop for the entries up to an index. A change of membership keeps its body as a copy, because the
+// original would keep its whole log record in memory.
 func dropBodies(entries []raftpb.Entry, upTo uint64, drop func(*raftpb.Entry)) {
 	for i := 0; i < len(entries) && entries[i].Index <= upTo; i++ {
 		if e := &entries[i]; e.IsConfigChange() {
@@ -103,13 +106,13 @@ func dropBodies(entries []raftpb.Entry, upTo uint64, drop func(*raftpb.Entry)) {
 	}
 }
 
-// withoutBodies wraps the log that the engine reads.
+// withoutBodies wraps the log that the engine reads in a bodilessLog.
 func (e *Engine) withoutBodies(log raftio.ILogDB) raftio.ILogDB {
 	return &bodilessLog{
 		ILogDB: log,
 		committed: func(shard, replica uint64) uint64 {
 			own := e.raftLog.Load()
-			if own == nil { // A stock log does not say.
+			if own == nil { // Dragonboat's own logs do not tell their commit index.
 				return 0
 			}
 			marks, _ := own.Marks(shard, replica)
@@ -130,14 +133,14 @@ func (e *Engine) withoutBodies(log raftio.ILogDB) raftio.ILogDB {
 	}
 }
 
-// CheckReadable reads a replica's entries before its start, if the last process has ended by an error of the disk. The
-// engine panics at a failed read, so one bad sector would otherwise end every process of the host.
+// CheckReadable reads all of a replica's entries before its start, if the last process was ended by an error of the
+// disk. Dragonboat panics at a failed read, so one bad sector would otherwise crash the host at every start.
 func (e *Engine) CheckReadable(key datadir.ReplicaKey) error {
 	log := e.raftLog.Load()
 	if !e.diskHasFailed || log == nil {
 		return nil
 	}
-	state, _ := log.ReadRaftState(key.Shard, key.Replica, 0) // The engine judges every other error.
+	state, _ := log.ReadRaftState(key.Shard, key.Replica, 0) // Any error but EIO is left to the engine.
 	for next, end := state.FirstIndex, state.FirstIndex+state.EntryCount; next < end; {
 		entries, _, err := log.IterateEntries(nil, 0, key.Shard, key.Replica, next, end, 1<<20)
 		if errors.Is(err, syscall.EIO) {

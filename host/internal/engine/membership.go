@@ -14,16 +14,16 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Membership is who is in a shard, by replica id, with the host of each.
+// Membership lists the replicas of a shard by role. Each map gives a replica's host.
 type Membership struct {
-	ChangeID  uint64 // index of the last change
+	ChangeID  uint64 // the log index of the last change
 	Full      map[queue.ReplicaID]uint64
 	NonVoting map[queue.ReplicaID]uint64
 	Witnesses map[queue.ReplicaID]uint64
 	Removed   []queue.ReplicaID
 }
 
-// Membership implements RaftHost.Membership.
+// Membership reads a shard's membership, linearizably, at this host's full replica.
 func (e *Engine) Membership(ctx context.Context, shard uint64) (Membership, error) {
 	if _, err := e.using(shard); err != nil {
 		return Membership{}, err
@@ -40,7 +40,8 @@ func (e *Engine) Membership(ctx context.Context, shard uint64) (Membership, erro
 		return Membership{}, readFailed(shard, err)
 	}
 	out := Membership{
-		ChangeID: m.ConfigChangeID, Full: HostsOf(m.Nodes), NonVoting: HostsOf(m.NonVotings), Witnesses: HostsOf(m.Witnesses),
+		ChangeID: m.ConfigChangeID, Full: HostsOf(m.Nodes), NonVoting: HostsOf(m.NonVotings),
+		Witnesses: HostsOf(m.Witnesses),
 	}
 	for id := range m.Removed {
 		out.Removed = append(out.Removed, queue.ReplicaID(id))
@@ -48,7 +49,7 @@ func (e *Engine) Membership(ctx context.Context, shard uint64) (Membership, erro
 	return out, nil
 }
 
-// readFailed sorts the errors of a read, none of which has an effect.
+// readFailed converts dragonboat's error of a read into a *code.Error. A failed read has no effect.
 func readFailed(shard uint64, err error) *code.Error {
 	e := notProposed(shard, err)
 	if errors.Is(err, dragonboat.ErrTimeout) || errors.Is(err, dragonboat.ErrCanceled) {
@@ -57,7 +58,7 @@ func readFailed(shard uint64, err error) *code.Error {
 	return e
 }
 
-// HostsOf returns the host of each replica in a part of the engine's membership.
+// HostsOf converts a map of dragonboat's membership, from replica to target, into a map from replica to host id.
 func HostsOf(targets map[uint64]string) map[queue.ReplicaID]uint64 {
 	out := make(map[queue.ReplicaID]uint64, len(targets))
 	for replica, target := range targets {

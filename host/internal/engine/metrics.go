@@ -36,14 +36,14 @@ func gatherEngine() ([]*dto.MetricFamily, error) {
 	return families, nil
 }
 
-// replicaSeries are the series that the engine registers for each replica, after "dragonboat_raftnode_".
+// replicaSeries are the metrics that dragonboat registers for each replica, without the prefix "dragonboat_raftnode_".
 var replicaSeries = [...]string{
 	"has_leader", "term", "campaign_launched_total", "campaign_skipped_total", "snapshot_rejected_total",
 	"replication_rejected_total", "proposal_dropped_total", "read_index_dropped_total",
 }
 
-// dropReplicaSeries removes the series of a replica that has stopped. The engine never does, and a gauge that stays
-// registered goes on reading the stopped replica after the next start.
+// dropReplicaSeries unregisters the metrics of a replica that has stopped. Dragonboat never does, and a gauge that
+// stayed registered would go on reading the stopped replica after the next start.
 func dropReplicaSeries(run *Replica) {
 	for _, name := range replicaSeries {
 		metrics.UnregisterMetric(

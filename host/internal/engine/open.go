@@ -19,7 +19,7 @@ import (
 	"github.com/tierq/tierq/witness"
 )
 
-// Hooks are what the engine and its log ask and tell the other parts.
+// Hooks are the callbacks through which dragonboat, the Raft log and the flow control reach the host's other parts.
 type Hooks struct {
 	RaftEvents   raftio.IRaftEventListener
 	SystemEvents raftio.ISystemEventListener
@@ -34,7 +34,8 @@ type Hooks struct {
 	DiskFailed bool
 }
 
-// Open makes the NodeHost.
+// Open opens the Raft log, binds the Raft port, and creates the NodeHost. It starts no replica. After an error it may
+// be called again.
 func (e *Engine) Open(hooks Hooks) error {
 	e.diskHasFailed = hooks.DiskFailed
 	if err := CheckStraySettings("."); err != nil {
@@ -60,7 +61,7 @@ func (e *Engine) Open(hooks Hooks) error {
 		return err
 	}
 	dropTransportGauges()
-	e.sender = flow.NewSender(flow.Options{ // after the engine's settings are applied
+	e.sender = flow.NewSender(flow.Options{ // This must follow ApplySoftSettings, which sets engineReceiveQueue.
 		Log:          e,
 		IsFull:       hooks.IsFull,
 		Needed:       hooks.Needed,
@@ -111,12 +112,12 @@ func (e *Engine) nodeHostConfig(dir string, hooks Hooks) (config.NodeHostConfig,
 		Registerer:        e.opts.Registerer,
 	})
 	nhc.Expert.LogDBFactory = timedLogFactory{nhc.Expert.LogDBFactory, e.progress, e.termsSaved, e.withoutBodies}
-	root, unknown := filepath.Abs(dir) // as the engine spells it
+	root, unknown := filepath.Abs(dir) // Dragonboat uses the absolute path.
 	nhc.Expert.FS = newEngineFS(root)
 	return nhc, errors.Join(err, unknown)
 }
 
-// newNodeHost returns an error where the engine panics, or returns neither a host nor an error.
+// newNodeHost is dragonboat.NewNodeHost, but returns an error if that panics, or returns neither a host nor an error.
 func newNodeHost(nhc config.NodeHostConfig) (nh *dragonboat.NodeHost, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -143,13 +144,14 @@ func checkListen(address string) error {
 	return l.Close()
 }
 
+// BindError returns the error for an address that cannot be bound, with the remedy. what names the port.
 func BindError(what, address string, err error) error {
 	return fmt.Errorf("the %s address %s cannot be bound: %w: stop what uses it, or configure another one", what,
 		address, err)
 }
 
-// AwaitTasks waits for the background work. A start may wait for a state that does not open, so the replicas are
-// stopped meanwhile.
+// AwaitTasks waits until the host's stopped task group has ended. A task may be stuck in the start of a replica whose
+// state does not open, so AwaitTasks keeps stopping the running replicas meanwhile.
 func (e *Engine) AwaitTasks() {
 	done := make(chan struct{})
 	go func() {

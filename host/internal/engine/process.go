@@ -8,15 +8,16 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// openHosts are the open hosts of this process. They share the engine's logger and the engine's series.
+// openHosts lists the open hosts of this process. They share dragonboat's logger and metrics, which are global.
 var openHosts hostList
 
+// hostList is a list of open hosts that is safe for concurrent use.
 type hostList struct {
 	mu  sync.RWMutex
 	all []*openHost // oldest first
 }
 
-// openHost is one open host.
+// openHost is what dragonboat's logger and metrics need to know of one open host.
 type openHost struct {
 	log   *zap.Logger
 	fleet func() string // empty until the fleet is known
@@ -35,7 +36,8 @@ func (l *hostList) remove(r *openHost) {
 	l.all = slices.DeleteFunc(l.all, func(other *openHost) bool { return other == r })
 }
 
-// logf gives a line of the engine to the oldest open host that logs its level. The line names no host.
+// logf writes a line of dragonboat to the oldest open host's logger that accepts its level. The line does not say which
+// host it concerns.
 func (l *hostList) logf(name string, level zapcore.Level, format string, args []any) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -12,12 +12,13 @@ import (
 	"github.com/tierq/tierq/host/internal/health"
 )
 
-// applyAllowance is how long an apply may take before the engine counts as waiting. The store holds writes up for some
+// applyAllowance is how long an apply may take before the engine counts as stalled. The store delays writes for some
 // seconds when its compactions fall behind.
 const applyAllowance = 3500 * time.Millisecond
 
-// progress notes how the engine's step workers and applies get on. A worker with a replica saves to the log with every
-// tick, also if there is nothing to save. Times are uptimes. Safe for concurrent use.
+// progress records whether dragonboat's step workers and the state machines make progress, for the health monitor. A
+// worker that has a replica calls SaveRaftState in every tick, even with nothing to save, so each call is a sign of
+// life. All times are the host's uptime. Safe for concurrent use.
 type progress struct {
 	now     func() time.Duration
 	workers []stepWorker
@@ -25,22 +26,23 @@ type progress struct {
 	load    writeLoad
 
 	mu       sync.Mutex
-	applying map[uint64]time.Duration // by shard, since when
+	applying map[uint64]time.Duration // when the unfinished apply of each shard began
 
-	beforeSave atomic.Pointer[func([]raftpb.Update)] // a test's slow disk
+	beforeSave atomic.Pointer[func([]raftpb.Update)] // lets a test slow the disk down
 }
 
+// stepWorker is the progress of one of dragonboat's step workers.
 type stepWorker struct {
 	replicas atomic.Int64
-	last     atomic.Int64 // when it last went round, or got its first replica
-	saving   atomic.Int64 // when the save under way began; 0: none is
+	last     atomic.Int64 // when the worker last finished a save, or got its first replica
+	saving   atomic.Int64 // when the unfinished save began; 0 if there is none
 }
 
 func newProgress(workers uint64, now func() time.Duration) *progress {
 	return &progress{now: now, workers: make([]stepWorker, workers), applying: map[uint64]time.Duration{}}
 }
 
-// count takes the start (1) or the stop (-1) of a shard's replica.
+// count records the start (1) or the stop (-1) of a shard's replica.
 func (p *progress) count(shard uint64, change int64) {
 	w := &p.workers[shard%uint64(len(p.workers))]
 	if w.replicas.Load() == 0 {
@@ -49,7 +51,7 @@ func (p *progress) count(shard uint64, change int64) {
 	w.replicas.Add(change)
 }
 
-// update takes the beginning or the end of an apply.
+// update records the beginning or the end of a shard's apply.
 func (p *progress) update(shard uint64, begins bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -60,8 +62,7 @@ func (p *progress) update(shard uint64, begins bool) {
 	}
 }
 
-// waits returns the age of the oldest save under way, and how long the engine has stood still. Nothing before from
-// counts.
+// waits implements Engine.Waits.
 func (p *progress) waits(from time.Duration) (disk, engine time.Duration) {
 	now := p.now()
 	for i := range p.workers {
@@ -80,7 +81,7 @@ func (p *progress) waits(from time.Duration) (disk, engine time.Duration) {
 	return disk, engine
 }
 
-// timedLogFactory makes a log that tells steps and saved of each save.
+// timedLogFactory wraps the Raft log in a timedLog.
 type timedLogFactory struct {
 	config.LogDBFactory
 	progress *progress
@@ -89,7 +90,9 @@ type timedLogFactory struct {
 }
 
 // Create implements config.LogDBFactory.
-func (f timedLogFactory) Create(c config.NodeHostConfig, busy config.LogDBCallback, a, b []string) (raftio.ILogDB, error) {
+func (f timedLogFactory) Create(
+	c config.NodeHostConfig, busy config.LogDBCallback, a, b []string,
+) (raftio.ILogDB, error) {
 	log, err := f.LogDBFactory.Create(c, busy, a, b)
 	if err != nil {
 		return nil, err
@@ -97,6 +100,7 @@ func (f timedLogFactory) Create(c config.NodeHostConfig, busy config.LogDBCallba
 	return timedLog{f.wrap(log), f.progress, f.saved}, nil
 }
 
+// timedLog times each save for progress, and passes the durable updates to saved.
 type timedLog struct {
 	raftio.ILogDB
 	progress *progress
@@ -124,7 +128,7 @@ func (l timedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	return err
 }
 
-// savedBytes returns the size of the commands in a save, and whether the save has entries, and so an fsync.
+// savedBytes returns the size of the commands in a save. durable reports whether the save has entries, and so an fsync.
 func savedBytes(updates []raftpb.Update) (bytes int, durable bool) {
 	for i := range updates {
 		for j := range updates[i].EntriesToSave {

@@ -16,10 +16,10 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// errHandedOver: this host leads the shard and is about to lead it no more.
+// errHandedOver is the cause of a proposal that is refused during a transfer of leadership.
 var errHandedOver = errors.New("the shard is handed over to another leader")
 
-// Pending is a proposal on its way. Wait must be called once, by one goroutine.
+// Pending is a proposal in flight. Wait must be called once, by one goroutine.
 type Pending struct {
 	shard    uint64
 	request  *dragonboat.RequestState
@@ -27,11 +27,12 @@ type Pending struct {
 	stalled  <-chan struct{}
 }
 
-// deadlineGrace is how long after its deadline a proposal may still be answered: the engine looks at deadlines every few ticks,
-// and not while it waits for a disk.
+// deadlineGrace is how long after its deadline a proposal may still be answered. Dragonboat checks deadlines only every
+// few ticks, and not at all while it waits for a disk.
 const deadlineGrace = time.Second
 
-// ProposeAsync implements RaftHost.ProposeAsync.
+// ProposeAsync queues a command at this host's replica of a shard, and does not wait. Raft forwards the command to the
+// leader. An error is a *code.Error with EffectNone: the command never takes effect.
 func (e *Engine) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
 	r, err := e.using(shard)
 	if err = cmp.Or(err, e.stall.refusal()); err != nil {
@@ -73,7 +74,9 @@ func (p *Pending) Wait(ctx context.Context) (queue.Result, error) {
 	}
 	result, err := queue.DecodeResult(raw.Data)
 	if err != nil {
-		return queue.Result{}, &code.Error{Code: code.Internal, Effect: code.EffectMaybe, Text: "the result cannot be decoded", Cause: err}
+		return queue.Result{}, &code.Error{
+			Code: code.Internal, Effect: code.EffectMaybe, Text: "the result cannot be decoded", Cause: err,
+		}
 	}
 	if result.Code == 0 {
 		return queue.Result{}, outcomeUnknown(p.shard, errors.New("the entry was covered by an install"))
@@ -101,7 +104,8 @@ func (p *Pending) wait(ctx context.Context) (statemachine.Result, error) {
 	}
 }
 
-// done sorts the engine's answer. The request may be reused afterwards; an unanswered one is left to the collector.
+// done converts dragonboat's answer into a result or a *code.Error, and returns the request to dragonboat's pool. A
+// request that is never answered is left to the garbage collector.
 func (p *Pending) done(r dragonboat.RequestResult) (statemachine.Result, error) {
 	defer p.request.Release()
 	switch {
@@ -118,7 +122,7 @@ func (p *Pending) done(r dragonboat.RequestResult) (statemachine.Result, error) 
 	}
 }
 
-// Propose implements RaftHost.Propose.
+// Propose is ProposeAsync and Wait. Without a deadline in ctx, it uses the host's ProposeTimeout.
 func (e *Engine) Propose(ctx context.Context, shard uint64, cmd []byte) (queue.Result, error) {
 	timeout, err := e.timeout(ctx, shard)
 	if err != nil {
@@ -131,14 +135,17 @@ func (e *Engine) Propose(ctx context.Context, shard uint64, cmd []byte) (queue.R
 	return p.Wait(ctx)
 }
 
-// readAttempt is after how long ReadIndex asks again. The engine sends a request to the leader once: if that host has just died, or the
-// connection breaks, nothing answers. After readsAtFirst attempts the pauses double, so that few are on their way, however long it takes.
+// ReadIndex asks again after readAttempt, because dragonboat sends a read request to the leader only once. If that host
+// has just died, or the connection breaks, no answer comes. After readsAtFirst attempts the pauses double, so that few
+// requests are in flight however long the wait is.
 const (
 	readAttempt  = 300 * time.Millisecond
 	readsAtFirst = 4
 )
 
-// ReadIndex implements RaftHost.ReadIndex.
+// ReadIndex is a read barrier. It returns nil once a quorum has confirmed that this host's replica has applied
+// everything that was committed before the call. It asks again when an answer is late, and takes the first answer that
+// comes. Its errors are *code.Error with EffectNone.
 func (e *Engine) ReadIndex(ctx context.Context, shard uint64) error {
 	_, err := e.using(shard)
 	if err = cmp.Or(err, e.stall.refusal()); err != nil {
@@ -189,7 +196,7 @@ func (e *Engine) ReadIndex(ctx context.Context, shard uint64) error {
 	}
 }
 
-// RequestRead has the engine ask for a read index.
+// RequestRead queues one ReadIndex request, and does not wait for the answer.
 func (e *Engine) RequestRead(shard uint64, timeout time.Duration) (*dragonboat.RequestState, error) {
 	if !e.gate.enter() {
 		return nil, task.ShuttingDown()
@@ -202,7 +209,8 @@ func (e *Engine) RequestRead(shard uint64, timeout time.Duration) (*dragonboat.R
 	return request, nil
 }
 
-// forwardResult gives a late answer to who still waits for one, until it is over.
+// forwardResult sends the late answer of an earlier attempt to the ReadIndex call that made it, unless that call is
+// over.
 func forwardResult(request *dragonboat.RequestState, late chan<- dragonboat.RequestResult, over <-chan struct{}) {
 	select {
 	case r := <-request.AppliedC():
@@ -237,23 +245,29 @@ func (e *Engine) timeout(ctx context.Context, shard uint64) (time.Duration, erro
 	}
 	left := time.Until(deadline)
 	if left < e.shortest() {
-		if leader, _ := e.OwnLeader(shard); leader == 0 { // The earlier attempts have used the time up.
+		// The caller's earlier attempts have used the time up, so the missing leader is the real cause.
+		if leader, _ := e.OwnLeader(shard); leader == 0 {
 			return 0, NoLeader(shard, nil)
 		}
-		return 0, code.New(code.DeadlineExceeded, "%v are too short to ask the shard's replicas", left.Round(time.Millisecond))
+		return 0, code.New(code.DeadlineExceeded, "%v are too short to ask the shard's replicas",
+			left.Round(time.Millisecond))
 	}
 	return left, nil
 }
 
-// shortest is the least time in which anything is tried.
+// shortest returns the shortest timeout with which a proposal or a read is attempted.
 func (e *Engine) shortest() time.Duration { return min(2*e.RTT, 100*time.Millisecond) }
 
-// RoundTimeout is what the engine, which counts ticks, is told of a timeout. Who waits does not wait for it longer than its own.
+// RoundTimeout raises a timeout to the two ticks that dragonboat needs at least. The caller still gives up at its own
+// timeout.
 func (e *Engine) RoundTimeout(timeout time.Duration) time.Duration { return max(timeout, 2*e.RTT) }
 
-// notProposed sorts the errors that the engine gives before it has queued anything: none has an effect.
+// notProposed converts an error that dragonboat returns before it has queued the request into a *code.Error with
+// EffectNone.
 func notProposed(shard uint64, err error) *code.Error {
-	e := &code.Error{Code: code.Unavailable, Effect: code.EffectNone, Text: fmt.Sprintf("shard %d: %v", shard, err), Cause: err}
+	e := &code.Error{
+		Code: code.Unavailable, Effect: code.EffectNone, Text: fmt.Sprintf("shard %d: %v", shard, err), Cause: err,
+	}
 	switch {
 	case errors.Is(err, dragonboat.ErrShardNotReady), errors.Is(err, dragonboat.ErrShardNotInitialized):
 		return NoLeader(shard, err)
@@ -273,6 +287,7 @@ func notProposed(shard uint64, err error) *code.Error {
 	return e
 }
 
+// NoLeader returns NO_LEADER with EffectNone. cause may be nil.
 func NoLeader(shard uint64, cause error) *code.Error {
 	name := fmt.Sprint("shard ", shard)
 	if shard == catalog.ShardID {
@@ -284,10 +299,12 @@ func NoLeader(shard uint64, cause error) *code.Error {
 	}
 }
 
+// NotReplica returns NOT_REPLICA, for a shard of which no suitable replica runs on this host.
 func NotReplica(shard uint64) *code.Error {
 	return code.New(code.NotReplica, "this host holds no replica of shard %d", shard)
 }
 
 func outcomeUnknown(shard uint64, cause error) *code.Error {
-	return code.Maybe(code.QuorumLost, cause, "shard %d: the outcome is unknown: repeat with the same producer id and seq, or read", shard)
+	return code.Maybe(code.QuorumLost, cause,
+		"shard %d: the outcome is unknown: repeat with the same producer id and seq, or read", shard)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// engineNode is the inside of a running replica, for two things that the engine has no API for. It is not valid if the
-// replica has stopped.
+// engineNode returns dragonboat's private node struct of a running replica, by reflection. The value is not valid if
+// the replica has stopped.
 func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 	user, err := nh.GetNodeUser(shard)
 	if err != nil {
@@ -21,9 +21,9 @@ func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 	return reflect.ValueOf(user).Elem().FieldByName("node").Elem()
 }
 
-// readSlots are the two buffers in which the engine queues a replica's reads. The engine never clears a slot. A request
-// goes from its slot to a pool, and from there to another replica, to which the request may then point for good. Each
-// stopped replica would so keep later ones in memory, at 250 KB each.
+// readSlots are the two buffers in which dragonboat queues a replica's read requests. Dragonboat never clears a slot. A
+// finished request goes back to a pool, and is then reused by another replica, to which it may point for good. So each
+// stopped replica would keep later replicas in memory, at 250 KB each, unless its slots are cleared.
 type readSlots [2][]*dragonboat.RequestState
 
 // readSlotsOf finds the slots of a running replica. They are empty if the replica has stopped.
@@ -39,20 +39,22 @@ func readSlotsOf(nh *dragonboat.NodeHost, shard uint64) (slots readSlots) {
 	return slots
 }
 
-// privateField points to a field of one of the engine's structs. It panics if the field has another type.
+// privateField returns a pointer to a private field of one of dragonboat's structs. It panics if the field has another
+// type.
 func privateField[T any](of reflect.Value, name string) *T {
 	field := of.FieldByName(name)
 	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Interface().(*T)
 }
 
-// dropReadyMarks takes a stopped shard out of the sets that the engine fills at each start and stop, and never reads.
-// A deleted queue would otherwise keep about 200 bytes until the host's end. It returns how many sets had the shard.
+// dropReadyMarks removes a stopped shard from the sets that dragonboat fills at each start and stop, and never reads. A
+// deleted queue would otherwise keep about 200 bytes until the host stops. The result is the number of sets that had
+// the shard.
 func dropReadyMarks(nh *dragonboat.NodeHost, shard uint64) (dropped int) {
 	e := reflect.ValueOf(nh).Elem().FieldByName("engine").Elem()
 	for _, work := range []reflect.Value{
 		e.FieldByName("stepCCIReady"), e.FieldByName("commitCCIReady"), e.FieldByName("applyCCIReady"),
 		e.FieldByName("wp").Elem().FieldByName("cciReady"),
-		e.FieldByName("commitWorkReady"), // It has no worker without NotifyCommit.
+		e.FieldByName("commitWorkReady"), // Nobody reads this set unless NotifyCommit is set.
 	} {
 		sets := work.Elem().FieldByName("maps")
 		set := sets.Index(int(shard % uint64(sets.Len()))).Elem()
@@ -68,7 +70,7 @@ func dropReadyMarks(nh *dragonboat.NodeHost, shard uint64) (dropped int) {
 	return dropped
 }
 
-// clear must follow the replica's stop, after which the engine does not touch the slots.
+// clear drops the requests in the slots. It must follow the replica's stop, after which dragonboat does not touch them.
 func (s readSlots) clear() {
 	clear(s[0])
 	clear(s[1])
@@ -84,10 +86,11 @@ func requestClock(nh *dragonboat.NodeHost, shard uint64) uint64 {
 	return atomic.LoadUint64((*uint64)(tick.Addr().UnsafePointer()))
 }
 
-// setRequestClock gives a started replica the engine's tick. The replica would count from 0 until its first tick, which
-// then jumps to the engine's, and so ends all its requests as timed out.
+// setRequestClock gives a replica that has just started the engine's present tick. The replica would otherwise count
+// from 0 until its first tick, jump to the engine's count, and fail all its pending requests as timed out.
 func (e *Engine) setRequestClock(run *Replica) {
-	const asked = 4 // One replica's clock stands still while that replica installs a state.
+	// Several replicas are asked, because a replica's clock stands still while it installs a snapshot.
+	const asked = 4
 	var tick uint64
 	n := 0
 	for shard := range e.replicas.Range {

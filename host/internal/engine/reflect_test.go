@@ -23,7 +23,9 @@ type loneTransport struct {
 	engine *Engine
 }
 
-func (l loneTransport) Create(c config.NodeHostConfig, h raftio.MessageHandler, _ raftio.ChunkHandler) raftio.ITransport {
+func (l loneTransport) Create(
+	c config.NodeHostConfig, h raftio.MessageHandler, _ raftio.ChunkHandler,
+) raftio.ITransport {
 	l.engine.Connect(h, c.GetDeploymentID())
 	return l
 }

@@ -70,7 +70,7 @@ func ParseTarget(target string) (hostID uint64, err error) {
 	return hostID, nil
 }
 
-// Errors of Resolve. The engine drops the message, as it does when a host is down; Raft sends again.
+// The errors of Resolve. The engine drops the message, as it does when a host is down, and Raft sends it again.
 var (
 	ErrUnknownReplica = errors.New("host of the replica is unknown")
 	ErrUnknownHost    = errors.New("address of the host is unknown")
@@ -130,9 +130,9 @@ func NewRegistry() *Registry {
 	}
 }
 
-// SetHost sets the address, "host:port", at which the Raft transport of a host is reached; "" is RemoveHost.
-// The next message to any of its replicas goes there. Messages queued for the former address are lost, which
-// Raft bears.
+// SetHost sets the address, "host:port", of a host's Raft transport. An empty address is the same as RemoveHost. The
+// next message to any of the host's replicas goes there. Messages that are queued for the former address are lost,
+// which Raft tolerates.
 func (r *Registry) SetHost(hostID uint64, raftAddress string) {
 	if raftAddress == "" {
 		r.RemoveHost(hostID)
@@ -158,8 +158,8 @@ func (r *Registry) Address(hostID uint64) (raftAddress string, ok bool) {
 	return address, ok
 }
 
-// HostOf returns the host on which a replica lives, if the engine has told: it does for the replicas of
-// shards that run, or ran, on this host.
+// HostOf returns the host of a replica. The engine has reported the replicas of all shards that run, or ran, on this
+// host.
 func (r *Registry) HostOf(shardID, replicaID uint64) (hostID uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -167,16 +167,16 @@ func (r *Registry) HostOf(shardID, replicaID uint64) (hostID uint64, ok bool) {
 	return hostID, ok
 }
 
-// Add is called by the engine: the replica lives on the host that target names. What is not a host's target
-// is ignored; that the engine never lets into a membership. A second, different claim is reported to
-// OnConflict and ignored too.
+// Add is called by the engine, and records that a replica lives on the host that target names. An invalid target is
+// ignored; the engine never lets one into a membership. A second, different claim is reported to OnConflict, and
+// ignored too.
 func (r *Registry) Add(shardID, replicaID uint64, target string) {
 	claimed, err := ParseTarget(target)
 	if err != nil {
 		return
 	}
 	replica := raftio.GetNodeInfo(shardID, replicaID)
-	// It is called for every message received, so the known case takes no write lock.
+	// Add is called for every message that arrives, so a known replica takes no write lock.
 	if hostID, ok := r.HostOf(shardID, replicaID); ok {
 		r.checkClaim(replica, hostID, claimed)
 		return
@@ -216,9 +216,10 @@ func (r *Registry) RemoveShard(shardID uint64) {
 	delete(r.replicas, shardID)
 }
 
-// Resolve is called by the engine for every message: where to connect for a replica, and the name of the
-// connection. All shards share one connection to a host, and so its writes and the other host's fsyncs. The name is the
-// address: a changed address gets a new connection, and the old one ends by failing or by being idle.
+// Resolve is called by the engine for every message. It returns the address of a replica's host, and the name of the
+// connection to use. All shards share one connection to a host, so their messages share writes and the other host's
+// fsyncs. The name is the address: a changed address gets a new connection, and the old connection ends when it fails
+// or is idle.
 func (r *Registry) Resolve(shardID, replicaID uint64) (address, connection string, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -262,6 +263,7 @@ func (r *Registry) Check() error {
 // Factory returns what NodeHostConfig.Expert.NodeRegistryFactory must be set to, for one NodeHost to use r.
 func (r *Registry) Factory() config.NodeRegistryFactory { return registryFactory{r} }
 
+// registryFactory implements config.NodeRegistryFactory.
 type registryFactory struct{ registry *Registry }
 
 // Create is called by NewNodeHost. It fails if NodeHostID was not set to the target of a host: messages would

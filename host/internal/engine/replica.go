@@ -12,30 +12,31 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// Replica is a replica of this host that the engine has.
+// Replica is the host's record of one replica that runs in the engine. A restart of the replica gets a new record.
+// Shard, ID and Witness never change, and the methods are safe for concurrent use.
 type Replica struct {
 	Shard   uint64
 	ID      queue.ReplicaID
 	Witness bool
 	session *client.Session
-	reads   readSlots // guarded by the shard's lock
+	reads   readSlots // only Start and Stop use it
 	clock   clock.ShardClock
-	state   liveState // full replicas of queues
+	state   liveState // is opened only for a full replica of a queue
 	usage   lastUsage
 	backlog flow.Backlog // the entries that a follower has received and not applied
 	idle    idleness
 	slots   []any // the state of other parts, by the index of their Slot
 
-	starved   atomic.Bool   // see peer.ShardReport
+	starved   atomic.Bool   // see Starved
 	withheld  atomic.Bool   // the replica must serve nothing
 	savedTerm atomic.Uint64 // the last term on disk
-	applied   atomic.Uint64 // as the state machine last told
+	applied   atomic.Uint64 // the applied index that the state machine has last reported
 	opened    atomic.Uint64 // the applied index when the engine opened the state
-	received  atomic.Uint64 // index of the newest snapshot of which something was received
+	received  atomic.Uint64 // index of the newest snapshot of which a chunk has arrived
 	recovered atomic.Uint64 // index of the newest snapshot that the engine has installed
 
 	lastMu              sync.Mutex
-	lastIndex, lastTerm uint64        // of the last durable entry
+	lastIndex, lastTerm uint64        // index and term of the last durable entry
 	onSave              chan struct{} // closed at the next save; nil if nobody waits
 }
 
@@ -97,13 +98,14 @@ func (r *Replica) Usage() (_ queue.Usage, ok bool) {
 	return r.usage.of(state), true
 }
 
-// AppliedAll says whether what is in the log has been applied.
+// AppliedAll reports whether the replica has applied every entry that its log has saved.
 func (r *Replica) AppliedAll() bool {
 	r.lastMu.Lock()
 	defer r.lastMu.Unlock()
 	return r.applied.Load() >= r.lastIndex
 }
 
+// OnSaved records the replica's last durable entry, and wakes the callers of NextSave.
 func (r *Replica) OnSaved(index, term uint64) {
 	r.lastMu.Lock()
 	r.lastIndex, r.lastTerm = index, term
@@ -114,8 +116,8 @@ func (r *Replica) OnSaved(index, term uint64) {
 	r.lastMu.Unlock()
 }
 
-// NextSave returns nil if the replica has saved an index that it has appended as the leader of a term. Otherwise it
-// returns a channel that the next save closes.
+// NextSave lets a leader wait for its own disk. It returns nil if the entry that the replica has appended at an index
+// in a term is saved. Otherwise it returns a channel that the next save closes.
 func (r *Replica) NextSave(index, term uint64) <-chan struct{} {
 	r.lastMu.Lock()
 	defer r.lastMu.Unlock()
@@ -128,14 +130,14 @@ func (r *Replica) NextSave(index, term uint64) <-chan struct{} {
 	return r.onSave
 }
 
-// liveState is the state of a full replica while it runs.
+// liveState holds the state machine of a full replica, and keeps the host's callbacks from running after its stop.
 type liveState struct {
 	mu      sync.RWMutex // held for reading by callbacks
 	stopped bool
 	reader  queue.Reader
 }
 
-// Call runs a callback unless the replica was stopped.
+// call implements Replica.WithState.
 func (l *liveState) call(f func(queue.Reader)) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -144,7 +146,7 @@ func (l *liveState) call(f func(queue.Reader)) {
 	}
 }
 
-// Stop waits for callbacks and keeps later ones out. It returns whether the state had been opened.
+// stop implements Replica.CloseState.
 func (l *liveState) stop() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,7 +160,7 @@ func (l *liveState) open(r queue.Reader) {
 	l.reader = r
 }
 
-// Get returns the reader of a replica that is open and runs.
+// get implements Replica.State.
 func (l *liveState) get() (queue.Reader, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -172,15 +174,16 @@ func (r *Replica) LastEntry() (index, term uint64) {
 	return r.lastIndex, r.lastTerm
 }
 
-// FlushAhead makes a replica's state durable before a snapshot. The engine's own sync stops the shard's apply, and then
-// has only a short flush to wait for.
+// Flush makes the replica's state durable, ahead of a snapshot. Dragonboat's own sync pauses the shard's apply, and
+// after this call has only a short flush to wait for.
 func (r *Replica) Flush() {
 	if reader, ok := r.state.get(); ok {
 		reader.(*queue.QueueStateMachine).Shard().Sync()
 	}
 }
 
-// NoteReceived takes it that something of a whole state has come. The engine tells of one that came whole when the next one may be on its way.
+// NoteReceived records that a chunk of the snapshot at an index has arrived. The index never falls, because dragonboat
+// may announce a complete snapshot when the next one is already arriving.
 func (r *Replica) NoteReceived(index uint64) {
 	for {
 		was := r.received.Load()

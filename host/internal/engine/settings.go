@@ -12,10 +12,10 @@ import (
 	_ "github.com/lni/dragonboat/v4"
 )
 
-// dragonboat's soft settings have no API: each is a package variable that is copied, while its package is
-// initialised, from a JSON file in the working directory. We name the variables themselves. A linkname to a
-// variable that no longer exists compiles, and reads as zero, so ApplySoftSettings compares every one with the
-// default of the pinned version before it writes to any.
+// Dragonboat's soft settings have no API. Each is a package variable, which is initialized from a JSON file in the
+// working directory. This file reaches the variables by go:linkname. A linkname to a variable that no longer exists
+// compiles, and reads as zero. So ApplySoftSettings compares every variable with the default of the pinned version
+// before it writes to any.
 
 //go:linkname engineProposalQueue github.com/lni/dragonboat/v4.incomingProposalsMaxLen
 var engineProposalQueue uint64
@@ -59,53 +59,56 @@ type SoftSetting struct {
 	Value   uint64
 }
 
-// softVariable binds a setting to the engine's variable, with its value for many shards if that is another one.
+// softVariable binds a setting to dragonboat's variable. many is the value for hosts with many shards, or 0 if that is
+// the usual value.
 type softVariable struct {
 	SoftSetting
 	variable *uint64
 	many     uint64
 }
 
-// softVariables lists what we change, and why. With the engine's defaults an idle replica holds 1.16 MB of queues
-// before it has done anything; these bring it to 0.22 MB, and those for many shards to 0.08 MB.
+// softVariables lists the settings that TierQ changes, and why. With dragonboat's defaults, an idle replica holds 1.16
+// MB of empty queues. These values bring that to 0.22 MB, and the values for many shards to 0.08 MB.
 func softVariables() []softVariable {
 	return []softVariable{
-		// Two arrays of 80-byte entries a replica. Publishes and acks arrive in batches, few at a time; a full
-		// queue is the engine's ErrSystemBusy, which means "not applied".
+		// Each replica has two arrays of this many 80-byte entries. Publishes and acks arrive in batches, few at a
+		// time. A full queue gives ErrSystemBusy, and the proposal has no effect.
 		{SoftSetting{"IncomingProposalQueueLength", 2048, 128}, &engineProposalQueue, 64},
-		// Two arrays of pointers.
+		// Each replica has two arrays of this many pointers.
 		{SoftSetting{"IncomingReadIndexQueueLength", 4096, 256}, &engineReadIndexQueue, 64},
-		// Two arrays of 304-byte messages: the greatest part. Not below 256, or a step worker that waits for an
-		// fsync makes a busy replica drop heartbeats and lose its leader; with many shards four times as long passes
-		// before it does.
+		// Each replica has two arrays of this many 304-byte messages, which is most of its memory. Below 256, a busy
+		// replica drops heartbeats and loses its leader while the step worker waits for an fsync. The profile for many
+		// shards can use a quarter, because its timeouts are four times as long.
 		{SoftSetting{"ReceiveQueueLength", 1024, 256}, &engineReceiveQueue, 64},
-		// One queue to each host, where the engine would have four. It takes the heartbeats of all shards at once.
+		// The registry gives each host one send queue, where dragonboat would have four. That queue must hold the
+		// heartbeats of all shards at once.
 		{SoftSetting{"SendQueueLength", 2048, 8192}, &engineSendQueue, 0},
-		// Each shard of the pending proposals owns a map and a 5 KB random source.
+		// Each stripe of a replica's table of pending proposals owns a map and a 5 KB random source.
 		{SoftSetting{"PendingProposalShards", 16, 2}, &engineProposalShards, 1},
-		// The engine allocates this many entries anew whenever a replica has applied all that it has.
+		// The engine allocates a new slice of this many entries whenever a replica has applied all that it has.
 		{SoftSetting{"InMemEntrySliceSize", 512, 4}, &engineEntrySlice, 0},
-		// Must stay below InMemEntrySliceSize, or the engine panics.
+		// This must stay below InMemEntrySliceSize, or the engine panics.
 		{SoftSetting{"MinEntrySliceFreeSize", 96, 1}, &engineMinEntrySlice, 0},
-		// The most that the step worker of all shards reads at once for one replica (enginereads.go).
+		// These two limit what the step worker reads at once for one replica; see logread.go.
 		{SoftSetting{"MaxEntrySize", 64 << 20, offerBytes}, &engineMaxEntrySize, 0},
 		{SoftSetting{"MaxApplyEntrySize", 64 << 20, applyBytes}, &engineMaxApplySize, 0},
-		// In ms. Each periodic sync stops a shard's apply for a whole flush. The store flushes by age instead.
+		// The interval is in ms, and in effect turns the periodic sync off. Each such sync would pause a shard's apply
+		// for a whole flush. The store flushes by age instead.
 		{SoftSetting{"SyncTaskInterval", 180_000, 30 * 24 * 3_600_000}, &engineSyncInterval, 0},
-		// The engine keeps about 9 MiB of a broken snapshot stream for this many seconds. The host gives a stream up
-		// sooner (streamSilence), so the default would only let a flapping link fill the memory.
+		// The engine keeps about 9 MiB of a broken snapshot stream for this many seconds. Package transport gives a
+		// stream up sooner, so the default would only let a flapping link fill the memory.
 		{SoftSetting{"SnapshotChunkTimeoutTick", 900, 90}, &engineChunkTimeout, 0},
 	}
 }
 
 var softMu sync.Mutex
 
-// ApplySoftSettings sets the engine's soft settings of this process, for few shards or many, and returns them, for the log. It must be
-// called before the first NodeHost is made; calls after the first change nothing and return the same, from any
-// goroutine. All hosts of a process are for many shards, or none.
+// ApplySoftSettings sets dragonboat's soft settings for this process, for few shards or many, and returns them for the
+// log. It must be called before the first NodeHost is made. Later calls change nothing, and may come from any
+// goroutine. All hosts of a process must pass the same manyShards.
 //
-// If a variable holds neither its known default nor our value, nothing is changed and the error names it: the
-// engine was upgraded, or a settings file was loaded. The host must then refuse to start.
+// If a variable holds neither its known default nor TierQ's value, nothing is changed, and the error names the
+// variable. Either dragonboat was upgraded, or a settings file was loaded. The host must then refuse to start.
 func ApplySoftSettings(manyShards bool) ([]SoftSetting, error) {
 	softMu.Lock()
 	defer softMu.Unlock()
@@ -131,13 +134,14 @@ func applySoftSettings(variables []softVariable) ([]SoftSetting, error) {
 	for _, v := range variables {
 		if have := *v.variable; have != v.Default && have != v.Value {
 			return nil, fmt.Errorf(
-				"raft engine setting %s is %d, expected its default %d: the engine is not the pinned version, or a settings file was loaded; refusing to start",
+				"raft engine setting %s is %d, expected its default %d: the engine is not the pinned version, "+
+					"or a settings file was loaded; refusing to start",
 				v.Name, have, v.Default)
 		}
 	}
 	applied := make([]SoftSetting, 0, len(variables))
 	for _, v := range variables {
-		// A variable that is right is not written: a NodeHost may be reading it.
+		// A variable that already has its value is not written, because a NodeHost may be reading it.
 		if *v.variable != v.Value {
 			*v.variable = v.Value
 		}
@@ -146,13 +150,13 @@ func applySoftSettings(variables []softVariable) ([]SoftSetting, error) {
 	return applied, nil
 }
 
-// strayNames are the files that the engine reads from the working directory while the process starts. The hard
-// ones are part of a hash that is stored in every data directory.
+// strayNames are the settings files that dragonboat reads from the working directory while the process starts. The hard
+// settings are part of a hash that is stored in every data directory.
 var strayNames = [...]string{"dragonboat-soft-settings.json", "dragonboat-hard-settings.json"}
 
-// CheckStraySettings returns an error if dir, the process's working directory at its start, holds one of the
-// engine's settings files: such a file has been loaded by then, silently, and would change queue lengths or
-// make the data directory unreadable for a process started elsewhere. The error says what to do.
+// CheckStraySettings returns an error if dir, the working directory at the process's start, holds one of dragonboat's
+// settings files. Dragonboat has silently loaded such a file by then. It would change the lengths of queues, or make
+// the data directory unreadable for a process that is started elsewhere. The error says what to do.
 func CheckStraySettings(dir string) error {
 	for _, name := range strayNames {
 		path := filepath.Join(dir, name)
@@ -163,7 +167,8 @@ func CheckStraySettings(dir string) error {
 		if err != nil {
 			return fmt.Errorf("look for stray engine settings: %w", err)
 		}
-		return fmt.Errorf("%s would silently change the raft engine's settings: remove it, or start tierq from another directory", path)
+		return fmt.Errorf("%s would silently change the raft engine's settings: remove it, "+
+			"or start tierq from another directory", path)
 	}
 	return nil
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// SnapshotWithoutCompaction asks the engine for a snapshot record that keeps the whole log. A failure only costs a longer scan.
+// SnapshotWithoutCompaction saves a snapshot record for a shard, and keeps the whole log. It ignores errors, because
+// its caller only wants to shorten a scan of the log. The caller must be inside Enter and Leave.
 func (e *Engine) SnapshotWithoutCompaction(ctx context.Context, shard uint64) {
 	ctx, cancel := context.WithTimeout(ctx, e.RoundTimeout(moves.AttemptTimeout))
 	defer cancel()
@@ -20,6 +21,8 @@ func (e *Engine) SnapshotWithoutCompaction(ctx context.Context, shard uint64) {
 	_, _ = e.nodeHost.SyncRequestSnapshot(ctx, shard, keep)
 }
 
+// SnapshotAndCompact saves a snapshot record for a shard, and has the engine remove the log's entries up to an index.
+// The entries go in the replica's next step.
 func (e *Engine) SnapshotAndCompact(ctx context.Context, shard, to uint64) error {
 	if !e.gate.enter() {
 		return task.ShuttingDown()
@@ -30,7 +33,8 @@ func (e *Engine) SnapshotAndCompact(ctx context.Context, shard, to uint64) error
 	return err
 }
 
-// FoldWitness spares a stopped witness the replay of a long log at its next start.
+// FoldWitness replaces the long log of a stopped witness by a snapshot record, so that its next start need not replay
+// the log.
 func (e *Engine) FoldWitness(shard uint64, id queue.ReplicaID) error {
 	const longLog = 1000
 	log := e.raftLog.Load()

@@ -9,8 +9,8 @@ import (
 
 var errStalled = errors.New("this host is stalled")
 
-// stall ends the proposals and reads that wait for a stalled engine, so that their callers turn to another host. The
-// engine itself looks at no deadline meanwhile. One goroutine calls set.
+// stall fails the proposals and reads that wait for a stalled engine, so that their callers turn to another host.
+// Dragonboat itself checks no deadline while it is stalled. Only one goroutine calls set.
 type stall struct{ begun atomic.Pointer[chan struct{}] }
 
 func newStall() *stall {
@@ -19,7 +19,7 @@ func newStall() *stall {
 	return s
 }
 
-// done returns a channel that is closed while the host is stalled, or once it is.
+// done returns a channel that is closed if the host is stalled, or when it next stalls.
 func (s *stall) done() <-chan struct{} { return *s.begun.Load() }
 
 func (s *stall) set(stalled bool) {
@@ -31,7 +31,7 @@ func (s *stall) set(stalled bool) {
 	}
 }
 
-// refusal returns nil unless the host is stalled.
+// refusal returns READ_ONLY_DEGRADED while the host is stalled, and otherwise nil.
 func (s *stall) refusal() error {
 	select {
 	case <-s.done():

@@ -10,10 +10,11 @@ import (
 	"github.com/tierq/tierq/host/internal/datadir"
 )
 
-// ErrBusy says that the engine still works on what is to be started or removed; it is tried again.
+// ErrBusy says that dragonboat has not yet released a stopped replica that is to be started or removed. The caller
+// tries again.
 var ErrBusy = errors.New("the engine has not let go of the replica yet")
 
-// changeCount takes the start (1) or the stop (-1) of a shard's replica.
+// changeCount records the start (1) or the stop (-1) of a shard's replica.
 func (e *Engine) changeCount(shard uint64, change int64) {
 	e.size.Add(change)
 	e.progress.count(shard, change)

@@ -10,15 +10,16 @@ import (
 // usageWait is how long a report waits for the lock of one replica's state.
 const usageWait = 50 * time.Millisecond
 
-// lastUsage reads a replica's usage for the reports. An apply holds the state's lock while the store stalls, and the
-// reports must go on then: they tell of the stall. The zero value is ready to use. Safe for concurrent use.
+// lastUsage caches how much a replica stores, for the reports to the other hosts. An apply holds the state's lock while
+// the store stalls, and the reports must go on then, because they announce the stall. The zero value is ready to use.
+// Safe for concurrent use.
 type lastUsage struct {
 	mu      sync.Mutex
 	usage   queue.Usage
 	waiting bool // a read waits for the state's lock
 }
 
-// of returns the usage of a state, or the last one if the state stays locked.
+// of returns the usage of a state. If the state stays locked for usageWait, it returns the last known usage.
 func (l *lastUsage) of(state queue.Reader) queue.Usage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -34,7 +35,7 @@ func (l *lastUsage) of(state queue.Reader) queue.Usage {
 	l.waiting = true
 	l.mu.Unlock()
 	read, timer := make(chan struct{}), time.NewTimer(usageWait)
-	go func() { // It ends with the apply.
+	go func() { // The goroutine ends when the apply releases the lock.
 		usage := queue.UsageOf(state)
 		l.mu.Lock()
 		l.usage, l.waiting = usage, false

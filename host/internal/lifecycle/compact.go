@@ -13,25 +13,28 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// maxCompactionDelay is the multiple of Config.SnapshotEntries at which a queue's log is cut unless a fetch holds the log.
+// maxCompactionDelay is the multiple of Config.SnapshotEntries at which a queue's log is compacted at the latest,
+// unless a fetch has pinned it.
 //
-// The host asks for all cuts, and puts them off while a follower catches up. Otherwise a follower behind a
-// slow link would find the log cut after each whole state, and need the next one.
+// The host requests all compactions itself, and postpones them while a follower catches up. Otherwise a follower behind
+// a slow link would find the log compacted after each snapshot, and need the next snapshot.
 const maxCompactionDelay = 8
 
-// compaction says when a replica's log is cut.
+// compaction is the state of one replica's log compaction.
 type compaction struct {
-	after    atomic.Uint64 // the applied index beyond which a cut is due; 0 until the replica's snapshot is known
-	pinnedAt atomic.Uint64 // the applied index at which a fetch last put a cut off
+	// after is the applied index beyond which a compaction is due. It is 0 until the replica's snapshot is known.
+	after    atomic.Uint64
+	pinnedAt atomic.Uint64 // the applied index at which a pin last postponed a compaction
 
-	byEntries atomic.Bool // a cut by entries is about to be asked for
-	byBytes   atomic.Bool // a cut by bytes is under way (logtrim.go)
+	byEntries atomic.Bool // a compaction by the number of entries is about to be requested
+	byBytes   atomic.Bool // a compaction by size is under way
 }
 
 // compactions holds the compaction of each replica.
 var compactions = engine.NewSlot[compaction]()
 
-// Compactor keeps the replicas' logs short: by entries here, and by bytes in logtrim.go.
+// Compactor truncates the replicas' Raft logs. This file limits each log's number of entries, and compact_bytes.go
+// limits the size of all logs together.
 type Compactor struct {
 	*env.Env
 	cfg    *Config
@@ -39,11 +42,11 @@ type Compactor struct {
 	disk   *storage.Disk
 	peers  *peer.Peers
 	roster *fleetview.Roster
-	pins   *logpin.Table // the logs that are kept for fetches
+	pins   *logpin.Table // the logs that are pinned for fetches
 
 }
 
-// OnSnapshot notes the snapshot that a replica has started from or installed.
+// OnSnapshot records the snapshot that a replica has started from or installed, from which the next compaction counts.
 func (c *Compactor) OnSnapshot(shard, index uint64) {
 	if run, err := c.engine.FullReplica(shard); err == nil {
 		compactions.Of(run).after.Store(index + c.cfg.SnapshotEntries)
@@ -51,7 +54,8 @@ func (c *Compactor) OnSnapshot(shard, index uint64) {
 	}
 }
 
-// compactByEntries asks the engine for a snapshot if one is due. It does not wait.
+// compactByEntries requests a snapshot and a compaction if the replica has applied Config.SnapshotEntries since the
+// last one. It does not wait.
 func (c *Compactor) compactByEntries(run *engine.Replica) {
 	after, applied := compactions.Of(run).after.Load(), run.Applied()
 	if after == 0 || applied <= after {
@@ -62,7 +66,8 @@ func (c *Compactor) compactByEntries(run *engine.Replica) {
 		return
 	}
 	overdue := applied > max(after, compactions.Of(run).pinnedAt.Load())+(maxCompactionDelay-1)*c.cfg.SnapshotEntries
-	// The longer log must not be what brings the disk to its line.
+	// A compaction is postponed only while the disk has room, so that the longer log does not make the host refuse
+	// publishes.
 	putOff := !overdue && c.engine.Sender().CatchingUp(run.Shard) && c.disk.Spare() > c.cfg.LowSpaceBytes
 	if putOff || !c.engine.Enter() {
 		return
@@ -71,13 +76,13 @@ func (c *Compactor) compactByEntries(run *engine.Replica) {
 		c.engine.Leave()
 		return
 	}
-	go func() { // The host's close waits at the gate.
+	go func() { // Engine.Close waits for this goroutine.
 		defer c.engine.Leave()
 		defer compactions.Of(run).byEntries.Store(false)
 		if run.Flush(); c.pins.Holds(run.Shard) {
 			return
 		}
-		// After an error the next apply asks again.
+		// After an error, the next apply tries again.
 		applied := run.Applied()
 		if c.engine.RequestSnapshot(run.Shard, dragonboat.DefaultSnapshotOption, c.ProposeTimeout) == nil {
 			compactions.Of(run).after.Store(applied + c.cfg.SnapshotEntries)

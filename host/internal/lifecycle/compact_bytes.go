@@ -17,16 +17,18 @@ import (
 )
 
 const (
-	// sizeCheckEvery is how often a host compares its log with the bound.
+	// sizeCheckEvery is how often the size of the Raft log is compared with its limit.
 	sizeCheckEvery = 200 * time.Millisecond
-	// quietTicks is how many ticks make the time over which a host finds its log quiet.
+	// quietTicks is the number of such checks over which the log's growth is measured, to find out whether the host is
+	// quiet.
 	quietTicks = 50
 )
 
-// Run keeps the log within its bound in bytes. It needs no traffic, so it also cuts the logs of sleeping shards.
+// Run keeps the Raft log within its limit in bytes, until ctx ends. It needs no traffic, so it also compacts the logs
+// of sleeping shards.
 func (c *Compactor) Run(ctx context.Context) {
 	log, bound := c.engine.RaftLog(), c.disk.LogBound()
-	if log == nil { // a stock log does not tell its size
+	if log == nil { // Dragonboat's own logs do not tell their size.
 		return
 	}
 	var before, grown int64
@@ -47,7 +49,7 @@ func (c *Compactor) Run(ctx context.Context) {
 	}
 }
 
-// shardLogs measures the logs that can be cut now, and those that fetches hold.
+// shardLogs returns what a compaction could remove from each log, and the total size of the pinned logs.
 func (c *Compactor) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
 	for run := range c.engine.Replicas() {
 		switch run := run; {
@@ -69,10 +71,10 @@ func (c *Compactor) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
 	return logs, heldBytes
 }
 
-// compactionIndexes returns how far a replica's log may be cut at each depth. A follower keeps entries for the others too,
-// because it may lead next.
+// compactionIndexes returns the index up to which a replica's log may be compacted, for each depth. A follower also
+// keeps the entries that other replicas need, because it may lead next.
 func (c *Compactor) compactionIndexes(log *wal.Log, run *engine.Replica) (index [compactionDepths]uint64) {
-	if run.Shard == catalog.ShardID { // its state is small, so no replica is waited for
+	if run.Shard == catalog.ShardID { // The catalog's snapshot is small, so its log is kept for no replica.
 		marks, _ := log.Marks(run.Shard, uint64(run.ID))
 		if marks.Commit <= marks.SnapshotIndex {
 			return index
@@ -91,7 +93,7 @@ func (c *Compactor) compactionIndexes(log *wal.Log, run *engine.Replica) (index 
 			continue
 		}
 		report, runs := c.peers.Reported(r.HostID, run.Shard)
-		if runs && report.LastIndex+1 < first { // the replica needs a state anyway
+		if runs && report.LastIndex+1 < first { // That replica needs a snapshot anyway.
 			continue
 		}
 		index[keepForAll] = min(index[keepForAll], report.Applied)
@@ -115,7 +117,7 @@ func (c *Compactor) Shrink(run *engine.Replica, size, limit int64, force bool) {
 	c.beginCompaction(log, plannedCompaction{shard: run.Shard, maxIndex: to, bytes: math.MaxInt64})
 }
 
-// beginCompaction does not wait, so that a replica which hangs holds up no other cut.
+// beginCompaction runs a planned compaction in the background, so that a replica which hangs holds up no other.
 func (c *Compactor) beginCompaction(log *wal.Log, cut plannedCompaction) {
 	run, err := c.engine.FullReplica(cut.shard)
 	if err != nil {
@@ -131,7 +133,7 @@ func (c *Compactor) beginCompaction(log *wal.Log, cut plannedCompaction) {
 		ctx, cancel := context.WithTimeout(ctx, c.engine.RoundTimeout(c.ProposeTimeout))
 		defer cancel()
 		err := c.compactTo(ctx, run, to)
-		if errors.Is(err, dragonboat.ErrSystemBusy) { // a cut by entries is under way
+		if errors.Is(err, dragonboat.ErrSystemBusy) { // A compaction by entries is under way.
 			return
 		} else if err != nil {
 			c.Log.Debug("the log is not cut yet", zap.Uint64("shard", run.Shard), zap.Error(err))
@@ -145,8 +147,9 @@ func (c *Compactor) beginCompaction(log *wal.Log, cut plannedCompaction) {
 	})
 }
 
-// compactTo has the engine remove a replica's entries up to an index. The engine cuts only with a new snapshot, and only
-// below that snapshot. An idle shard has no entry for such a snapshot, so the shard gets an empty command first.
+// compactTo has the engine remove a replica's entries up to an index. Dragonboat compacts only with a new snapshot, and
+// only below that snapshot's index. An idle shard has no newer entry for such a snapshot, so the shard gets an empty
+// command first.
 func (c *Compactor) compactTo(ctx context.Context, run *engine.Replica, to uint64) error {
 	if run.Shard == catalog.ShardID {
 		return c.engine.SnapshotAndCompact(ctx, run.Shard, to)

@@ -7,28 +7,30 @@ import (
 	"github.com/tierq/tierq/host/internal/storage"
 )
 
-// quietBytes is the growth of the log in 10 s below which a host is quiet. Each cut flushes the store, and under more
-// traffic the further cuts of a quiet host would show in the latency.
+// quietBytes returns the growth of the log in 10 s below which a host counts as quiet. A quiet host compacts more
+// often. Each compaction flushes the store, which would show in the latency of a busier host.
 func quietBytes(b storage.LogBound) int64 { return min(int64(b)/64, 2<<20) }
 
-// A compactionDepth says whom a cut may leave behind. Such a replica then needs a state in place of entries.
+// compactionDepth says for which replicas a compaction still keeps entries. Any other replica then needs a snapshot.
 type compactionDepth int
 
 const (
-	keepForAll     compactionDepth = iota // only entries that every full replica has applied go
-	keepForRunning                        // a replica that does not run, or whose host is silent
-	keepForNone                           // also a replica that catches up
+	keepForAll     compactionDepth = iota // keep what any full replica has not applied
+	keepForRunning                        // keep nothing for a replica that does not run, or whose host is silent
+	keepForNone                           // keep nothing, not even for a replica that is catching up
 	compactionDepths
 )
 
-// logLimits say how many bytes may be removable at each depth before the log is cut that deep.
+// logLimits has a limit for each depth. A compaction of that depth begins when it could remove more bytes than the
+// limit.
 type logLimits struct {
 	atDepth [compactionDepths]int64
-	// minGain is the gain below which a shard is not worth a snapshot.
+	// minGain is the number of removable bytes below which a shard is not worth a snapshot.
 	minGain int64
 }
 
-// limitsOf returns the limits of a host that holds so many bytes for fetches. A quiet host has time for more cuts.
+// limitsOf derives the limits from the log's bound. heldBytes is the size of the pinned logs. A quiet host has time for
+// more compactions, and a host with a low disk needs them.
 func limitsOf(b storage.LogBound, heldBytes int64, quiet, lowDisk bool) logLimits {
 	n := int64(b)
 	l := logLimits{atDepth: [...]int64{n / 4, n / 2, n - min(heldBytes, b.HeldBytes())}}
@@ -41,22 +43,22 @@ func limitsOf(b storage.LogBound, heldBytes int64, quiet, lowDisk bool) logLimit
 	return l
 }
 
-// A shardLog is what a cut could remove from one replica's log: the bytes up to an index, by depth.
+// shardLog says what a compaction could remove from one replica's log at each depth: the last index, and the bytes.
 type shardLog struct {
 	shard uint64
 	index [compactionDepths]uint64
 	bytes [compactionDepths]int64
 }
 
-// A plannedCompaction removes at least so many bytes from a shard's log, and no entry above maxIndex.
+// plannedCompaction removes at least the given bytes from a shard's log, and no entry above maxIndex.
 type plannedCompaction struct {
 	shard, maxIndex uint64
 	bytes           int64
 }
 
-// plan returns the cuts of the greatest depth whose limit is passed. They go together, so that one flush of the store
-// serves all, and whole segments become free. The shards that are cut keep a quarter of the limit between them, each in
-// proportion to its log. Small logs are left alone as long as they sum to less than an eighth of the limit.
+// plan returns the compactions of the greatest depth whose limit is exceeded. They run together, so that one flush of
+// the store serves all, and whole segments become free. The compacted shards keep a quarter of the limit between them,
+// each in proportion to its log. Small logs are left alone as long as they sum to less than an eighth of the limit.
 func (l logLimits) plan(logs []shardLog) (cuts []plannedCompaction) {
 	for depth := compactionDepths - 1; depth >= 0 && cuts == nil; depth-- {
 		var sum int64

@@ -13,19 +13,20 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// A replica whose state on this host's disk is damaged is this shard's trouble alone: it is stopped, unless only a reader has met the damage, and
-// told of in the reports to the other hosts. Its host heals it in place (fetchjob.go).
-// If that fails, the catalog's leader has it rebuilt, if the others can go on meanwhile. Nothing of it is
-// kept: after a restart the replica is started as any other, and meets the damage again or not. Its data are removed when it is out of
-// its shard, and not before.
+// Damage to one replica's state on disk affects only that shard. The replica is stopped, unless only a reader has met
+// the damage, and the reports tell the other hosts. Package catchup then heals the replica in place. If that fails, the
+// catalog's leader has it rebuilt, provided that the other replicas can go on meanwhile.
+//
+// The damage is not recorded on disk. After a restart, the replica starts like any other, and may meet the damage
+// again. Its data are removed only after it has left its shard.
 
-// isDamage says whether an error means that what the disk gives is not what was written: a checksum of the store or of a record does not
-// match. Other corruption may be a bug that every replica has, and is left to an operator.
+// isDamage reports whether an error is a checksum mismatch in the store or in a record, so that the disk is at fault.
+// Other corruption may be a bug that every replica has, and is left to an operator.
 func isDamage(err error) bool {
 	return store.IsDamaged(err) || errors.Is(err, queue.ErrDamaged)
 }
 
-// noteDamage notes that a replica of this host is damaged.
+// noteDamage records and logs that a replica of this host is damaged, and wakes the catch-up, which heals it.
 func (f *Failures) noteDamage(shard uint64, id queue.ReplicaID, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -38,14 +39,15 @@ func (f *Failures) noteDamage(shard uint64, id queue.ReplicaID, err error) {
 		zap.Uint64("replica", uint64(id)), zap.Error(err))
 }
 
-// ReadFailed implements RaftHost.ReadFailed.
+// ReadFailed records the replica as damaged if a read's error shows damage. err may be nil. The replica keeps running.
 func (f *Failures) ReadFailed(shard uint64, err error) {
 	if id, ok := f.engine.SelfReplica(shard); ok && isDamage(err) {
 		f.noteDamage(shard, id, err)
 	}
 }
 
-// ScrubOnFault finds the replicas behind the damage that a compaction or any read meets, until ctx ends.
+// ScrubOnFault waits for background errors of the store, such as a compaction that meets a bad block. It then scans the
+// damaged tables to find the replicas that are affected. It runs until ctx ends.
 func (f *Failures) ScrubOnFault(ctx context.Context) {
 	for f.store != nil {
 		select {
@@ -57,6 +59,7 @@ func (f *Failures) ScrubOnFault(ctx context.Context) {
 	}
 }
 
+// Damaged returns this host's damaged replicas, sorted by shard.
 func (f *Failures) Damaged() []peer.DamagedReplica {
 	f.mu.Lock()
 	defer f.mu.Unlock()

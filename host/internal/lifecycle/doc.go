@@ -6,4 +6,6 @@
 // serving. The [Compactor] keeps the Raft log within its limits.
 //
 // The package does not decide which replicas should exist: package reconcile does.
+//
+// DESIGN.md has the rules and their reasons.
 package lifecycle

@@ -17,7 +17,8 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Failures knows which replicas of this host had to be stopped or are damaged (damage.go), and stops them.
+// Failures records the replicas of this host that have failed or are damaged, stops the failed ones, and says when they
+// may start again. Safe for concurrent use.
 type Failures struct {
 	*env.Env
 	cfg         *Config
@@ -26,30 +27,31 @@ type Failures struct {
 	storeFaults task.Signal
 	wakeCatchUp task.Signal
 
-	stop func(shard uint64) // the runner's
+	stop func(shard uint64) // is Runner.Stop
 
-	wake task.Signal // a replica waits to be stopped
+	wake task.Signal // is notified when a replica waits to be stopped
 
 	mu      sync.Mutex
 	stopped map[uint64]*failure        // by shard
 	damages map[uint64]queue.ReplicaID // by shard
 }
 
-// failure is why a replica had to be stopped.
+// failure describes why a replica had to be stopped, and for how long.
 type failure struct {
 	err       error
-	evidence  string      // a file, if one was written
-	permanent bool        // until the host starts again
-	until     time.Time   // else it is started again then
-	lasts     func() bool // if not nil, the replica also rests while this is true
+	evidence  string      // the path of a file with details, if one was written
+	permanent bool        // the replica stays stopped until the host starts again
+	until     time.Time   // otherwise it may start again at this time
+	lasts     func() bool // if not nil, the replica also stays stopped while this returns true
 	handled   bool
-	damaged   bool // what is on this host's disk is at fault
+	damaged   bool // the data on this host's disk are at fault
 }
 
-// restartPause is how long a replica rests that was stopped because its state did not open or an install failed.
+// restartPause is how long a replica stays stopped after its state did not open, or the install of a snapshot failed.
 const restartPause = 5 * time.Second
 
-// add is called in an engine's goroutine that waits until the replica is stopped.
+// add records a failure, and has Run stop the replica. Its caller is a goroutine of the engine that then waits for that
+// stop, so add cannot stop the replica itself.
 func (f *Failures) add(shard uint64, why *failure) {
 	why.until = time.Now().Add(restartPause)
 	if id, ok := f.engine.SelfReplica(shard); ok && why.damaged {
@@ -64,11 +66,12 @@ func (f *Failures) add(shard uint64, why *failure) {
 // Poison stops a replica that cannot apply a committed entry. The replica stays stopped until the host starts again.
 func (f *Failures) Poison(shard uint64, err error) { f.add(shard, &failure{err: err, permanent: true}) }
 
-// CheckStart returns why a replica must not be started now, nil if it may.
+// CheckStart returns nil if a shard's replica may be started now, and otherwise the failure that keeps it stopped.
 func (f *Failures) CheckStart(shard uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if why := f.stopped[shard]; why != nil && (why.permanent || time.Now().Before(why.until) || why.lasts != nil && why.lasts()) {
+	why := f.stopped[shard]
+	if why != nil && (why.permanent || time.Now().Before(why.until) || why.lasts != nil && why.lasts()) {
 		return fmt.Errorf("the replica was stopped: %w", why.err)
 	} else if why != nil {
 		why.lasts = nil
@@ -76,7 +79,7 @@ func (f *Failures) CheckStart(shard uint64) error {
 	return nil
 }
 
-// Run stops the replicas that wait for it.
+// Run stops the failed replicas, until ctx ends.
 func (f *Failures) Run(ctx context.Context) {
 	for {
 		select {
@@ -103,9 +106,12 @@ func (f *Failures) unhandled() map[uint64]*failure {
 	return found
 }
 
-// stopOne stops a stuck replica. The engine is told first, without the lock of starts: a start may be what is stuck.
+// stopOne logs a failure, and stops the replica. It interrupts the replica before it takes the shard's lock, because a
+// start that holds the lock may be what is stuck.
 func (f *Failures) stopOne(shard uint64, why *failure) {
-	fields := []zap.Field{event.Is("replica-stuck"), zap.Uint64("shard", shard), zap.Error(why.err), zap.String("evidence", why.evidence)}
+	fields := []zap.Field{
+		event.Is("replica-stuck"), zap.Uint64("shard", shard), zap.Error(why.err), zap.String("evidence", why.evidence),
+	}
 	switch {
 	case why.damaged:
 		f.Log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host "+
@@ -126,7 +132,7 @@ func (f *Failures) stopOne(shard uint64, why *failure) {
 	}
 }
 
-// Forget is called when a replica's data are removed: the next one of the shard begins anew.
+// Forget drops a shard's failure and damage, after its replica's data were removed or healed.
 func (f *Failures) Forget(shard uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,10 +12,11 @@ import (
 	"github.com/tierq/tierq/wal"
 )
 
-// FirstLog returns the committed entries with which a full replica of a new 2 + 1 shard begins: the engine's own two,
-// which name the full replicas, and a third that adds the witness. The engine cannot make the third, and would need
-// both full replicas for the first election. The result is nil for any other shard, and never changes for a placement.
-// Part of the format. host/internal/election/DESIGN.md#new-shards has the argument for its safety.
+// FirstLog returns the committed entries with which a full replica of a new shard of two full replicas and a witness
+// begins. The first two are dragonboat's own bootstrap entries, which name the full replicas. The third adds the
+// witness. Dragonboat cannot make that entry itself, and without it the first election would need both full replicas.
+//
+// The result is nil for any other shard, and never changes for a placement. It is part of the format.
 func FirstLog(p catalog.Placement) []raftpb.Entry {
 	births := []catalog.Birth{catalog.BirthInitial, catalog.BirthInitial, catalog.BirthWitness}
 	if p.Shard == catalog.ShardID || len(p.Replicas) < len(births) {
@@ -34,14 +35,16 @@ func FirstLog(p catalog.Placement) []raftpb.Entry {
 			add.Type = raftpb.AddWitness
 		}
 		entries = append(entries, raftpb.Entry{
-			Type: raftpb.ConfigChangeEntry, Term: engine.BootstrapTerm, Index: uint64(i + 1), Cmd: raftpb.MustMarshal(&add),
+			Type: raftpb.ConfigChangeEntry, Term: engine.BootstrapTerm, Index: uint64(i + 1),
+			Cmd: raftpb.MustMarshal(&add),
 		})
 	}
 	return entries
 }
 
-// saveFirstLog gives an initial replica its first log, unless the replica has saved anything: it may have voted then.
-// The engine must not run the replica. With one of the logs for comparison, the first leader adds the witness.
+// saveFirstLog writes FirstLog for one of a shard's initial replicas. It does nothing if the replica has saved
+// anything, because the replica may have voted then. The engine must not be running the replica. log is nil with one of
+// dragonboat's own logs, and the first leader then adds the witness.
 func saveFirstLog(log *wal.Log, p catalog.Placement, r catalog.Replica) error {
 	entries := FirstLog(p)
 	if log == nil || r.Birth != catalog.BirthInitial || entries == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// machineOptions says what a replica's state machine tells the host.
+// machineOptions returns the options of a full replica's state machine, with the callbacks that report to the host.
 func (r *Runner) machineOptions(run *engine.Replica) replica.Options {
 	key := run.Key()
 	return replica.Options{
@@ -53,8 +53,10 @@ func (r *Runner) machineOptions(run *engine.Replica) replica.Options {
 }
 
 // startFull starts a full replica of a queue's shard. The engine opens its state in another goroutine.
-func (r *Runner) startFull(nh *dragonboat.NodeHost, members map[uint64]string, join bool, run *engine.Replica, cfg config.Config) error {
-	cfg.SnapshotEntries = 0 // the host asks for every cut (logcut.go)
+func (r *Runner) startFull(
+	nh *dragonboat.NodeHost, members map[uint64]string, join bool, run *engine.Replica, cfg config.Config,
+) error {
+	cfg.SnapshotEntries = 0 // The Compactor requests every snapshot.
 	create := replica.Create(r.machineOptions(run))
 	if err := nh.StartOnDiskReplica(members, join, create, cfg); err != nil {
 		return err

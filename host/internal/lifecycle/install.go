@@ -15,11 +15,11 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// installStepBytes is how much an install writes between two looks at the free space.
+// installStepBytes is how much the install of a snapshot writes between two checks of the free space.
 const installStepBytes = 4 << 20
 
-// checkedInstaller fails an install that the disk has no room for, before a flush of the store does. The replica is
-// then stopped, and the received state stays.
+// checkedInstaller wraps the reading and writing of snapshots. It fails an install for which the disk has no room,
+// before a flush of the store would end the host. The replica is then stopped, and the received snapshot stays on disk.
 type checkedInstaller struct {
 	replica.Installer
 	key      datadir.ReplicaKey
@@ -29,7 +29,7 @@ type checkedInstaller struct {
 	outbound *transport.SnapshotSender
 }
 
-// Load implements replica.Installer.
+// Load installs a snapshot, and reserves disk space for the part that is still to be written.
 func (i checkedInstaller) Load(
 	r io.Reader, shard uint64, set func(key, value []byte) error, stop <-chan struct{},
 ) (uint64, error) {
@@ -44,7 +44,7 @@ func (i checkedInstaller) Load(
 		if written-checked >= installStepBytes {
 			checked = written
 			if disk.Install(shard, size-flushed) != nil || disk.Spare() == 0 {
-				// Only after a flush is it known how much of the promise the free space shows already.
+				// The free space shows the written data only after a flush, so the reservation can shrink only then.
 				store.Sync()
 				flushed = min(written, size)
 				if err := disk.Install(shard, size-flushed); err != nil {
@@ -56,7 +56,7 @@ func (i checkedInstaller) Load(
 		return set(key, value)
 	}, stop)
 	if err == nil {
-		store.Sync() // the promise must last until the room is used
+		store.Sync() // The reservation must last until the data are on disk.
 	}
 	return index, err
 }
@@ -67,8 +67,8 @@ func (i checkedInstaller) refused(err error) error {
 	return err
 }
 
-// stillLacksRoom returns a test of whether an install that failed with err would fail again; nil if room was not
-// the cause.
+// stillLacksRoom returns a function that reports whether an install which failed with err would fail again. It returns
+// nil if the cause was not a lack of disk space.
 func (r *Runner) stillLacksRoom(key datadir.ReplicaKey, err error) func() bool {
 	if _, lack := errors.AsType[*diskspace.LackError](err); !lack {
 		return nil
@@ -80,7 +80,7 @@ func (r *Runner) stillLacksRoom(key datadir.ReplicaKey, err error) func() bool {
 	}
 }
 
-// Save implements replica.Installer.
+// Save writes a snapshot for another replica, unless the SnapshotSender answers with a placeholder.
 func (i checkedInstaller) Save(
 	w io.Writer, shard, index uint64, level uint32, each func(func(k, v []byte) error) error, stop <-chan struct{},
 ) error {

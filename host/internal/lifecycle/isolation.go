@@ -28,12 +28,14 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// isolationTick is how often a host looks at the shards that have a standing. A host without such shards rests.
+// isolationTick is how often the standings are enforced again, while any replica of the fleet has one.
 const isolationTick = 100 * time.Millisecond
 
-// Isolation keeps the standings of the fleet's replicas, and enforces them on this host.
+// Isolation keeps suspect replicas from serving. A replica is suspect if it has a standing: it is quarantined, disputed
+// or unproven. Isolation changes and stores the standings of this host's replicas, merges them with those that other
+// hosts report, and withholds the local replicas accordingly. Package quarantine has the rules.
 //
-// Lock order: changeMu, enforceMu, a replica's restraint.mu, verdicts.mu.
+// Lock order: changeMu, enforceMu, a replica's enforcement.mu, the lock of verdicts.
 type Isolation struct {
 	*env.Env
 	cfg         *Config
@@ -51,15 +53,15 @@ type Isolation struct {
 
 	wake task.Signal
 
-	changeMu sync.Mutex // serializes the changes of own with their files
+	changeMu sync.Mutex // serializes each change of a standing with the write of its mark file
 	unsaved  map[datadir.ReplicaKey]bool
 	warning  task.Occasionally
 
 	enforceMu sync.Mutex
-	due       []catalog.Planned // the heals for which the reconcile loop was woken
+	due       []catalog.Planned // the heals for which the reconciler was last woken
 }
 
-// enforcement is what the standings of a shard mean for this host's running replica.
+// enforcement is the Isolation's state of one running replica.
 type enforcement struct {
 	mu     sync.Mutex // orders Config.OnReplicaStarted and Config.OnWithheld
 	opened bool
@@ -70,9 +72,11 @@ type enforcement struct {
 // enforcements holds the enforcement of each replica.
 var enforcements = engine.NewSlot[enforcement]()
 
+// Wake makes Run enforce the standings now. It does not block.
 func (i *Isolation) Wake() { i.wake.Notify() }
 
-// setStanding changes the standing of a replica of this host. The change is in force before the disk is asked.
+// setStanding changes the standing of a replica of this host. The change takes effect before it is written to disk. If
+// the write fails, Run repeats it.
 func (i *Isolation) setStanding(key datadir.ReplicaKey, change func(storage.Standing) storage.Standing) {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
@@ -84,7 +88,8 @@ func (i *Isolation) setStanding(key datadir.ReplicaKey, change func(storage.Stan
 	i.saveLocked()
 }
 
-// lift removes a standing that passes a test. The mark goes first, so that a restart does not bring the standing back.
+// lift removes a replica's standing if it passes test. The mark file is removed first, so that a restart does not bring
+// the standing back.
 func (i *Isolation) lift(key datadir.ReplicaKey, test func(storage.Standing) bool) (lifted bool, err error) {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
@@ -113,7 +118,7 @@ func (i *Isolation) publish(key datadir.ReplicaKey, s storage.Standing) {
 	i.Wake()
 }
 
-// save writes the marks that are not on disk yet.
+// save writes the mark files of the standings that are not on disk yet.
 func (i *Isolation) save() {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
@@ -131,7 +136,7 @@ func (i *Isolation) saveLocked() {
 	}
 }
 
-// Reports returns the standings of this host's replicas, in order.
+// Reports returns the standings of this host's replicas, sorted, for the other hosts.
 func (i *Isolation) Reports() (out []peer.StandingReport) {
 	for key, s := range i.verdicts.All() {
 		out = append(out, peer.StandingReport{
@@ -172,7 +177,7 @@ func (i *Isolation) Run(ctx context.Context) {
 	}
 }
 
-// Enforce makes a new table, and brings this host's replicas in line with it.
+// Enforce rebuilds the fleet's table of standings, and withholds or releases this host's replicas accordingly.
 func (i *Isolation) Enforce() {
 	i.enforceMu.Lock()
 	defer i.enforceMu.Unlock()
@@ -195,7 +200,8 @@ func (i *Isolation) Enforce() {
 	}
 }
 
-// open decides whether a replica serves from its start, and then calls started.
+// open decides whether a replica is withheld from its start, and then calls started. No change of that decision is
+// announced before started has returned.
 func (i *Isolation) open(run *engine.Replica, started func()) {
 	r := enforcements.Of(run)
 	r.mu.Lock()
@@ -205,7 +211,8 @@ func (i *Isolation) open(run *engine.Replica, started func()) {
 	started()
 }
 
-// enforceShard brings this host's replica of a shard in line with the table.
+// enforceShard withholds or releases this host's replica of a shard according to the table, and calls OnWithheld on a
+// change.
 func (i *Isolation) enforceShard(shard uint64) {
 	run, err := i.engine.FullReplica(shard)
 	if err != nil {
@@ -224,7 +231,7 @@ func (i *Isolation) enforceShard(shard uint64) {
 	i.tracker.CountCopies(run)
 }
 
-// transferLead begins to give away the lead of a withheld replica. It does not wait.
+// transferLead begins to transfer the leadership away from a withheld replica. It does not wait.
 func (i *Isolation) transferLead(shard uint64) {
 	run, err := i.engine.FullReplica(shard)
 	if err != nil || !run.Withheld() {
@@ -239,14 +246,15 @@ func (i *Isolation) transferLead(shard uint64) {
 	}
 	i.Tasks.Go(func(ctx context.Context) {
 		defer enforcements.Of(run).transferring.Store(false)
-		if i.transfer.PauseAndTransfer(ctx, run, to, 1) == nil { // else the next tick tries again
+		if i.transfer.PauseAndTransfer(ctx, run, to, 1) == nil { // After an error, the next tick tries again.
 			i.Log.Info("a replica that serves nothing has transferred its leadership", event.Is("leader-moved"),
 				zap.Uint64("shard", shard), zap.Uint64("to", uint64(to)))
 		}
 	})
 }
 
-// sweep removes the evidence of deleted queues, and the marks of replicas that an older version has removed.
+// sweep removes the evidence of deleted queues, and the mark files of replicas that an older version has removed without
+// their marks.
 func (i *Isolation) sweep() {
 	keys, err := i.verdicts.Stored()
 	for _, key := range keys {

@@ -13,7 +13,9 @@ import (
 // smallEvidenceBytes is the evidence that is stored even on a nearly full disk.
 const smallEvidenceBytes = 1 << 20
 
-// Quarantine implements RaftHost.Quarantine.
+// Quarantine marks this host's replica of a shard as wrong. The replica serves nothing once the call returns. With
+// heal, it is then healed in place, or else rebuilt. A repeated call can only turn heal on, and a quarantine replaces a
+// dispute. The only error is NOT_REPLICA.
 func (i *Isolation) Quarantine(shard uint64, replica queue.ReplicaID, index uint64, reason string, heal bool) error {
 	if err := i.checkPresent(shard, replica); err != nil {
 		return err
@@ -30,7 +32,8 @@ func (i *Isolation) Quarantine(shard uint64, replica queue.ReplicaID, index uint
 	return nil
 }
 
-// Dispute implements RaftHost.Dispute.
+// Dispute marks this host's replica as one side of a difference that no majority decides. Only the replica serving then
+// serves the shard. A quarantine, or a dispute at a later index, stays as it is.
 func (i *Isolation) Dispute(shard uint64, replica queue.ReplicaID, index uint64, serving queue.ReplicaID) error {
 	if err := i.checkPresent(shard, replica); err != nil {
 		return err
@@ -38,7 +41,8 @@ func (i *Isolation) Dispute(shard uint64, replica queue.ReplicaID, index uint64,
 	if serving == 0 {
 		return code.New(code.InvalidArgument, "serving: name the replica of shard %d that is to serve", shard)
 	}
-	i.setStanding(datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}, func(s storage.Standing) storage.Standing {
+	key := datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}
+	i.setStanding(key, func(s storage.Standing) storage.Standing {
 		if s.Quarantined || s.Index > index {
 			return s
 		}
@@ -53,7 +57,8 @@ func (i *Isolation) EndDispute(shard uint64) error {
 	return err
 }
 
-// Release implements RaftHost.Release.
+// Release lifts the quarantine of this host's replica, or waives its proof, on an operator's order. After an error the
+// standing stays.
 func (i *Isolation) Release(shard uint64) error {
 	key := i.roster.Present(shard)
 	lifted, err := i.lift(key, func(s storage.Standing) bool { return s.Quarantined || s.Unproven })
@@ -64,7 +69,8 @@ func (i *Isolation) Release(shard uint64) error {
 	return err
 }
 
-// SaveEvidence implements RaftHost.SaveEvidence.
+// SaveEvidence stores a description of how this host's replica differs, and replaces the replica's earlier evidence. It
+// refuses evidence that is too large, or that would nearly fill the disk.
 func (i *Isolation) SaveEvidence(shard uint64, replica queue.ReplicaID, data []byte) error {
 	switch err := i.checkPresent(shard, replica); {
 	case err != nil:
@@ -74,7 +80,7 @@ func (i *Isolation) SaveEvidence(shard uint64, replica queue.ReplicaID, data []b
 	case len(data) > smallEvidenceBytes && uint64(len(data)) > i.disk.Spare():
 		return code.New(code.StorageHighWatermark, "the disk has no room for %d bytes of evidence", len(data))
 	}
-	defer i.Wake() // the queue may have been deleted meanwhile
+	defer i.Wake() // The queue may have been deleted meanwhile, and Run then removes the file.
 	return i.verdicts.SaveEvidence(datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}, data)
 }
 

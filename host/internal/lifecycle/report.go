@@ -8,7 +8,7 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// OnLastEntry is called by the log after each durable save.
+// OnLastEntry is called by the Raft log after each durable save. It records the entry, and reports it to the leader.
 func (r *Runner) OnLastEntry(shard, replica, index, term uint64) {
 	if run, ok := r.engine.Replica(shard); ok {
 		run.OnSaved(index, term)
@@ -19,10 +19,11 @@ func (r *Runner) OnLastEntry(shard, replica, index, term uint64) {
 	}
 }
 
-// loadLastEntry takes up what a replica that starts again has on disk: in a shard in which nothing is written, no save will tell.
+// loadLastEntry reads a restarted replica's last durable entry from the log. In a shard without writes, no save would
+// ever report it.
 func (r *Runner) loadLastEntry(run *engine.Replica) error {
 	l := r.engine.RaftLog()
-	if l == nil || run.Witness { // not our own log, or nothing that counts as a copy
+	if l == nil || run.Witness { // Dragonboat's own logs cannot be asked, and a witness is no copy.
 		return nil
 	}
 	index, term, err := l.LastEntry(run.Shard, uint64(run.ID))
@@ -33,7 +34,7 @@ func (r *Runner) loadLastEntry(run *engine.Replica) error {
 	return nil
 }
 
-// Reports returns what this host tells the others of its running replicas.
+// Reports returns the Report of every running replica.
 func (r *Runner) Reports() []peer.ShardReport {
 	out := make([]peer.ShardReport, 0, r.engine.Count())
 	for run := range r.engine.Replicas() {
@@ -42,6 +43,7 @@ func (r *Runner) Reports() []peer.ShardReport {
 	return out
 }
 
+// Report returns what this host tells the other hosts about one running replica: its leader, its indexes and its usage.
 func (r *Runner) Report(run *engine.Replica) peer.ShardReport {
 	leader, term := r.engine.OwnLeader(run.Shard)
 	report := peer.ShardReport{Shard: run.Shard, Replica: uint64(run.ID), Leader: uint64(leader), Term: term}

@@ -30,10 +30,10 @@ import (
 	"github.com/tierq/tierq/witness"
 )
 
-// MaxStarts is how often a replica's start may end the process before the replica is left out.
+// MaxStarts is how often the process may crash during a replica's start before that replica is no longer started.
 const MaxStarts = 2
 
-// Runner starts and stops this host's replicas, and follows their state machines.
+// Runner starts and stops this host's replicas, and passes the events of their state machines on to the other parts.
 type Runner struct {
 	*env.Env
 	cfg           *Config
@@ -52,26 +52,27 @@ type Runner struct {
 	isolation     *Isolation
 	compactor     *Compactor
 	summaries     *coldstart.Summaries
-	Revisit       func(shard uint64) // the reconciler's
+	Revisit       func(shard uint64) // asks the reconciler to look at a shard; the owner sets it
 
 	// Lock order: startMu, then one of shardMu.
-	startMu waitlock.RWMutex   // held for writing by a start that must be alone
-	shardMu [64]waitlock.Mutex // serialize starts and stops of a shard
+	startMu waitlock.RWMutex   // is held for writing by a start that must run alone; see beginStart
+	shardMu [64]waitlock.Mutex // each serializes the starts and stops of the shards that map to it
 }
 
-// Start starts this host's replica of p in the role of its birth. The caller has recorded that it may.
+// Start starts this host's replica of a shard, in the role that it was created with. The caller has checked that the
+// replica may run. The journal records each start, so that a start which crashes the process is noticed.
 func (r *Runner) Start(p catalog.Placement, own catalog.Replica) error {
 	defer r.beginStart(r.journal.Get(datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(own.ID)}).Starts > 0)()
 	mu := r.shardLock(p.Shard)
 	mu.Lock()
 	defer mu.Unlock()
 	if _, runs := r.engine.SelfReplica(p.Shard); runs {
-		return nil // a switch has started it meanwhile
+		return nil // A swap has started it meanwhile.
 	}
 	return r.startLocked(p, own)
 }
 
-// startLocked needs beginStart and the shard's lock.
+// startLocked implements Start. The caller has called beginStart, and holds the shard's lock.
 func (r *Runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(own.ID)}
 	rec := r.journal.Get(key)
@@ -83,7 +84,7 @@ func (r *Runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 			return err
 		}
 	}
-	// The engine's start removes the part of a stream under way, and would panic at that stream's next chunk.
+	// Dragonboat's start removes the partial file of an arriving snapshot, and would panic at that stream's next chunk.
 	defer r.inbound.Abort(p.Shard)()
 	if err := r.journal.Record(key, datadir.StepStarting, 0); err != nil {
 		return err
@@ -121,7 +122,7 @@ func (r *Runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	return nil
 }
 
-// startLogLevel is the level of a line that every wake or cooling would write.
+// startLogLevel returns the level for the log lines about starts and stops. They are routine if shards go cold.
 func startLogLevel(cools bool) zapcore.Level {
 	if cools {
 		return zap.DebugLevel
@@ -129,8 +130,9 @@ func startLogLevel(cools bool) zapcore.Level {
 	return zap.InfoLevel
 }
 
-// beginStart lets replicas start side by side, but for one whose start has ended the process before: it starts alone, so that
-// no other is blamed if it does so again. The caller must call what it returns.
+// beginStart lets replicas start in parallel. With alone, it waits until no other start runs, and keeps others out.
+// That is for a replica whose start has crashed the process before, so that no other replica is blamed if it does so
+// again. The caller must call end.
 func (r *Runner) beginStart(alone bool) (end func()) {
 	if alone {
 		r.startMu.Lock()
@@ -140,14 +142,16 @@ func (r *Runner) beginStart(alone bool) (end func()) {
 	return r.startMu.RUnlock
 }
 
-// shardLock serializes the starts and stops of one shard.
+// shardLock returns the mutex that serializes the starts and stops of a shard.
 func (r *Runner) shardLock(shard uint64) *waitlock.Mutex {
 	return &r.shardMu[shard%uint64(len(r.shardMu))]
 }
 
-// callEngine starts the replica in the engine, with the state machine that it needs. The initial members are the same at every
-// start, for ever.
-func (r *Runner) callEngine(nh *dragonboat.NodeHost, p catalog.Placement, own catalog.Replica, run *engine.Replica) error {
+// callEngine starts the replica in the NodeHost, with the state machine of a witness, the catalog or a queue.
+// Dragonboat needs the same initial members at every start.
+func (r *Runner) callEngine(
+	nh *dragonboat.NodeHost, p catalog.Placement, own catalog.Replica, run *engine.Replica,
+) error {
 	err := r.disk.CheckInodes()
 	if err != nil && !r.engine.HasData(run.Key()) {
 		return fmt.Errorf("start replica %d of shard %d: %w", own.ID, p.Shard, err)
@@ -188,7 +192,8 @@ func birthRole(b catalog.Birth) witness.Role {
 	return witness.Full
 }
 
-// replicaConfig is the same for every replica of a fleet, but for the log's size and for sleep.
+// replicaConfig returns a replica's Raft settings. They are the same on all hosts of a fleet, except for the length of
+// the log and for quiescing.
 func (r *Runner) replicaConfig(shard uint64, replica queue.ReplicaID) config.Config {
 	return config.Config{
 		ShardID:             shard,
@@ -206,7 +211,7 @@ func (r *Runner) replicaConfig(shard uint64, replica queue.ReplicaID) config.Con
 	}
 }
 
-// Stop stops this host's replica of a shard, if it runs. It does not wait for the engine to let go of it.
+// Stop stops this host's replica of a shard, if it runs. It does not wait until dragonboat has released the replica.
 func (r *Runner) Stop(shard uint64) {
 	mu := r.shardLock(shard)
 	mu.Lock()
@@ -224,7 +229,8 @@ func (r *Runner) stopLocked(shard uint64) {
 	}
 }
 
-// StopIdle stops a replica until its next use, if the replica still runs and commit returns true.
+// StopIdle makes a replica cold, and reports whether it did. It calls commit under the shard's lock, and stops the
+// replica only if the replica still runs and commit returns true.
 func (r *Runner) StopIdle(run *engine.Replica, commit func() bool) bool {
 	mu := r.shardLock(run.Shard)
 	mu.Lock()
@@ -260,7 +266,7 @@ func (r *Runner) StopAll() {
 	}
 }
 
-// removeTimeout bounds the wait for the engine to let go of a stopped replica.
+// removeTimeout bounds the wait until dragonboat has released a stopped replica.
 const removeTimeout = 10 * time.Second
 
 // RemoveData removes what this host has of a stopped replica, from the log and from the store.
@@ -283,7 +289,8 @@ func (r *Runner) RemoveData(ctx context.Context, key datadir.ReplicaKey, birth c
 // maxInMemLogBytes is how much of a replica's log may wait in memory; more proposals are refused with BACKPRESSURE.
 const maxInMemLogBytes = 64 << 20
 
-// Forget drops the journal's record last, so that a crash or an error leads to another attempt.
+// Forget removes the last traces of a replica whose shard the catalog has forgotten. It drops the journal's record
+// last, so that a crash or an error leads to another attempt.
 func (r *Runner) Forget(key datadir.ReplicaKey) error {
 	mu := r.shardLock(key.Shard)
 	mu.Lock()
@@ -299,7 +306,7 @@ func (r *Runner) Forget(key datadir.ReplicaKey) error {
 	return nil
 }
 
-// Reasons for which a replica is not run. Each is logged once.
+// These errors say why a replica is not started. The reconciler logs each once.
 var (
 	ErrLeftOut = errors.New("the process ended twice while this replica was being started, so it is left out: " +
 		"see the log of the former runs, and report it")

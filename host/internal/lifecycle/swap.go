@@ -19,21 +19,22 @@ import (
 // ErrStaleFetch says that a fetched state no longer fits its replica. Nothing has changed, and a new fetch may succeed.
 var ErrStaleFetch = errors.New("the replica has moved on since its state was fetched")
 
-// Swap orders that a fetched state replace the state of a replica.
+// Swap describes a fetched state that is to replace the state of a replica.
 type Swap struct {
 	Key    datadir.ReplicaKey
 	Index  uint64 // the applied index of the fetched state
-	Anchor []byte // from Listing
+	Anchor []byte // the encoded Anchor that came with the source's listing
 	Stage  *store.Stage
-	Whole  bool          // the stage is the whole state; otherwise the state at base, less drop, plus the stage is
-	Drop   []store.Range // of a merge
-	Base   uint64        // of a merge
+	Whole  bool          // the stage holds the whole state; otherwise it is merged into the present state
+	Drop   []store.Range // the keys that a merge removes
+	Base   uint64        // the applied index that the present state must have for a merge
 	// Placed, unless nil, runs once the new state is durable, before the start. It must not start or stop replicas.
 	Placed func()
-	// After, unless nil, is called after each step: the place of a test's crash.
+	// After, unless nil, is called after each step, so that a test can simulate a crash there.
 	After func(SwapStep)
 }
 
+// SwapStep names a step of a swap. The constants are in the order of the steps.
 type SwapStep string
 
 const (
@@ -44,7 +45,7 @@ const (
 	SwapRecorded  SwapStep = "record"
 )
 
-// swapper carries out one stateSwitch.
+// swapper carries out one Swap.
 type swapper struct {
 	Swap
 	runner *Runner
@@ -54,11 +55,12 @@ type swapper struct {
 	merge  *store.Batch // nil for a whole state
 }
 
-// Swap stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It
-// returns how long the replica was stopped. The replica may be stopped already, and its state may go back.
+// Swap stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It returns
+// how long the replica was stopped. The replica may be stopped already, and the new state may be older than the present
+// one.
 //
-// An error before the call of placed leaves the old state and the stage. After any error the replica runs again if it
-// may, at the latest by the reconcile loop.
+// An error before the call of Placed leaves the old state and the stage as they were. After any error, the replica is
+// started again if it may run, at the latest by the reconciler.
 func (r *Runner) Swap(ctx context.Context, s Swap) (stopped time.Duration, err error) {
 	if !r.engine.Enter() {
 		return 0, task.ShuttingDown()
@@ -86,14 +88,14 @@ func (s *swapper) run(ctx context.Context) (stopped time.Duration, err error) {
 			return 0, err
 		}
 		defer s.merge.Close()
-		// The staged keys are written a second time, and a flush without room would end the host.
+		// A merge writes the staged keys a second time, and a flush without room would end the host.
 		if err := s.runner.disk.Install(s.Key.Shard, uint64(s.merge.Bytes())); err != nil {
 			return 0, err
 		}
 		defer s.runner.disk.EndInstall(s.Key.Shard)
 	}
-	s.runner.store.Sync() // leaves little for the flush during the stop
-	// The locks keep the reconcile loop from starting or removing the replica halfway.
+	s.runner.store.Sync() // This leaves little to flush while the replica is stopped.
+	// The locks keep the reconciler from starting or removing the replica halfway.
 	defer s.runner.beginStart(s.runner.journal.Get(s.Key).Starts > 0)()
 	mu := s.runner.shardLock(s.Key.Shard)
 	mu.Lock()
@@ -108,7 +110,7 @@ func (s *swapper) run(ctx context.Context) (stopped time.Duration, err error) {
 	return time.Since(began), err
 }
 
-// open checks that order, anchor and stage belong together.
+// open decodes the anchor, and checks that it has the same shard and index as the Swap and the stage.
 func (s *swapper) open() (err error) {
 	if s.log.Log == nil {
 		return ErrStockLog
@@ -143,8 +145,8 @@ func takeApplied(s *store.Snapshot) (uint64, error) {
 	return uint64(meta.Applied), errors.Join(err, s.Close())
 }
 
-// replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
-// new state must not bring it back.
+// replica returns the replica's placement, or an error if the replica must not run. A replica that has lost its log has
+// forgotten its votes, and a new state must not bring it back.
 func (s *swapper) replica() (catalog.Placement, catalog.Replica, error) {
 	p, _ := s.runner.roster.Placement(s.Key.Shard)
 	r, here := p.OnHost(s.runner.HostID)
@@ -161,7 +163,7 @@ func (s *swapper) replica() (catalog.Placement, catalog.Replica, error) {
 	return p, r, nil
 }
 
-// check says why the state does not fit the replica now.
+// check returns an error if the fetched state does not fit the replica now.
 func (s *swapper) check() error {
 	_, r, err := s.replica()
 	if err != nil {
@@ -173,7 +175,7 @@ func (s *swapper) check() error {
 	if err := s.Stage.Err(); err != nil {
 		return err
 	}
-	// A record above the state's index does no harm if no command lies between.
+	// A snapshot record above the state's index does no harm if no command lies between the two.
 	if record, err := s.log.Log.GetSnapshot(s.Key.Shard, s.Key.Replica); err != nil {
 		return err
 	} else if record.OnDiskIndex > s.Index {
@@ -189,13 +191,13 @@ func (s *swapper) check() error {
 	return err
 }
 
-// replace changes the store and the log of the stopped replica. The store has no log of its own, so the state is
-// flushed before the record may drop entries.
+// replace changes the store and the log of the stopped replica. The store has no write-ahead log of its own, so the
+// state is flushed before the snapshot record may drop entries.
 func (s *swapper) replace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
 	defer context.AfterFunc(s.runner.Tasks.Context(), cancel)()
-	// The engine closes the state machine when its last worker has let go, so the log rests too.
+	// Dragonboat closes the state machine when its last worker has released the replica. The log is then unused too.
 	if err := s.runner.store.AwaitUnused(ctx, s.Key.Shard); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrBusy, err)
 	}
@@ -226,7 +228,8 @@ func (s *swapper) replace(ctx context.Context) error {
 	return nil
 }
 
-// commit writes the state and the mark in one batch.
+// commit writes the new state and the mark in one batch. The mark is the anchor, and tells a later start to finish the
+// swap.
 func (s *swapper) commit() error {
 	s.Stage.SetMark(s.Anchor)
 	if s.Whole {
@@ -235,7 +238,7 @@ func (s *swapper) commit() error {
 	return s.Stage.CommitMerge(s.merge)
 }
 
-// start starts the replica, unless a trouble keeps it stopped.
+// start starts the replica again, unless a failure keeps it stopped.
 func (s *swapper) start() error {
 	for began := time.Now(); ; task.Pause(s.runner.Tasks.Context(), 5*time.Millisecond) {
 		p, r, err := s.replica()
@@ -248,15 +251,16 @@ func (s *swapper) start() error {
 	}
 }
 
-// finishSwap saves the snapshot record that a mark in the store asks for. It precedes every start of a full replica.
+// finishSwap saves the snapshot record that a mark in the store asks for, and clears the mark. It runs before every
+// start of a full replica, and so also finishes a swap that a crash has interrupted.
 //
-// A mark that cannot be used stays, and the replica starts without the record. The state is then ahead of the log: the
-// engine skips the entries that the state has, and the replica catches up again.
+// A mark that cannot be used stays, and the replica starts without the record. The state is then ahead of the log:
+// dragonboat skips the entries that the state has, and the replica catches up again.
 func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	log := AnchoredLog{r.engine.RaftLog(), key}
 	shard, err := r.store.Shard(key.Shard)
 	if err != nil || log.Log == nil {
-		return nil // the state machine reports a shard that does not open
+		return nil // If the shard does not open, the state machine reports that.
 	}
 	a, marked, err := MarkedAnchor(shard)
 	if err != nil {
@@ -272,7 +276,8 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	return shard.ClearMark()
 }
 
-// MarkedAnchor returns the anchor of a switch whose state is in the store and whose record may be missing.
+// MarkedAnchor returns the anchor of an unfinished swap, whose state is in the store and whose snapshot record may be
+// missing.
 func MarkedAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
 	mark, found, err := shard.Mark()
 	if !found || err != nil {

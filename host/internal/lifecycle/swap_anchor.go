@@ -14,13 +14,14 @@ import (
 	"github.com/tierq/tierq/host/internal/engine"
 )
 
-// Anchor ties a listed state to the Raft log. The same bytes travel with a listing and are the mark of a switch.
+// Anchor ties a state to a position in the Raft log, as the metadata of a Raft snapshot does. The source of a fetch
+// sends it with its listing, and the swap stores the same bytes as its mark.
 type Anchor struct {
 	Shard   uint64
-	Applied uint64 // of the state
-	// Index and term are those of a committed entry. Only no-ops and config changes lie in (applied, index].
+	Applied uint64 // the applied index of the state
+	// Index and Term are those of a committed entry. Only no-ops and changes of membership lie in (Applied, Index].
 	Index, Term uint64
-	Members     raftpb.Membership // exactly at index
+	Members     raftpb.Membership // the membership at exactly Index
 }
 
 // Part of the format (host/FORMAT.md); do not renumber.
@@ -44,6 +45,7 @@ func (a Anchor) roles() map[byte]map[uint64]string {
 	}
 }
 
+// Encode returns the anchor's bytes, with a checksum.
 func (a Anchor) Encode() []byte {
 	b := []byte(anchorMagic)
 	for _, n := range []uint64{a.Shard, a.Applied, a.Index, a.Term, a.Members.ConfigChangeId} {
@@ -64,7 +66,7 @@ func (a Anchor) Encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crcTable))
 }
 
-// DecodeAnchor also refuses the values on which the engine would panic.
+// DecodeAnchor undoes Encode. It also refuses the values on which dragonboat would panic.
 func DecodeAnchor(b []byte) (Anchor, error) {
 	end := len(b) - crc32.Size
 	switch {
@@ -107,8 +109,8 @@ func DecodeAnchor(b []byte) (Anchor, error) {
 	return a, nil
 }
 
-// admits says whether a full replica can start from the anchor's membership. A replica that was born non-voting may be
-// missing there: the log behind the anchor then adds it.
+// admits reports whether a full replica can start from the anchor's membership. A replica that was created as
+// non-voting may be missing there, because the entries after the anchor then add it.
 func (a Anchor) admits(r catalog.Replica) bool {
 	id, m := uint64(r.ID), a.Members
 	if r.Birth == catalog.BirthWitness || m.Removed[id] || m.Witnesses[id] != "" {
@@ -117,7 +119,8 @@ func (a Anchor) admits(r catalog.Replica) bool {
 	return r.Birth == catalog.BirthNonVoting || m.Addresses[id] != ""
 }
 
-// record returns the engine's snapshot record. The engine never opens the file of a dummy record, so none is made.
+// record returns the anchor as dragonboat's snapshot record. It is a dummy record, whose file dragonboat never opens,
+// so no file is made.
 func (a Anchor) record() raftpb.Snapshot {
 	return raftpb.Snapshot{
 		ShardID: a.Shard, Index: a.Index, Term: a.Term, OnDiskIndex: a.Applied, Membership: a.Members,

@@ -15,22 +15,22 @@ import (
 	"github.com/tierq/tierq/witness"
 )
 
-// ErrStockLog refuses listings and switches on a host that runs one of the logs for comparison.
+// ErrStockLog refuses listings and swaps on a host that uses one of dragonboat's own logs.
 var ErrStockLog = errors.New("fetching a state needs the host's own kind of Raft log")
 
-// AnchoredLog is a replica's Raft log as a switch sees it. Its methods may write only while the engine has let go of
-// the replica.
+// AnchoredLog is one replica's Raft log, with the operations that compute and store an Anchor. Its methods may write
+// only while dragonboat has released the replica.
 type AnchoredLog struct {
 	Log *wal.Log
 	Key datadir.ReplicaKey
 }
 
-// logFit is how a log stands to an anchor.
+// logFit is the result of comparing a log with an anchor.
 type logFit int
 
 const (
 	logCovers  logFit = iota // the newest snapshot record is at or above the anchor
-	logMatches               // the log has the anchor's entry, so the entries behind it may be committed
+	logMatches               // the log has the anchor's entry, so the later entries must be kept
 	logLacks                 // the log ends before the anchor, or has an entry of another term there
 )
 
@@ -52,8 +52,8 @@ func (l AnchoredLog) fit(a Anchor) (logFit, error) {
 	return logLacks, nil
 }
 
-// update returns the replica's term, vote and commit index. A term below the anchor's is raised, as by any message of
-// that term: the replica cannot have voted in the new term.
+// update returns the replica's saved term, vote and commit index. It raises a term below the anchor's, as any message
+// of that term would, and clears the vote: the replica cannot have voted in the new term.
 func (l AnchoredLog) update(a Anchor) (raftpb.Update, error) {
 	saved, err := l.Log.ReadRaftState(l.Key.Shard, l.Key.Replica, 0)
 	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
@@ -66,8 +66,8 @@ func (l AnchoredLog) update(a Anchor) (raftpb.Update, error) {
 	return u, nil
 }
 
-// saveTerm makes sure that the log has a term before the store has a state. The engine takes a replica without a term
-// for new, and panics if its state is not empty. So even a start that does not read the mark is safe.
+// saveTerm makes sure that the log has a term before the store has a state. Dragonboat treats a replica without a term
+// as new, and panics if its state is not empty. With the term saved, even a start that does not read the mark is safe.
 func (l AnchoredLog) saveTerm(a Anchor) error {
 	u, err := l.update(a)
 	if err != nil {
@@ -91,28 +91,29 @@ func (l AnchoredLog) SaveRecord(a Anchor) error {
 	save := func() error { return l.Log.SaveRaftState([]raftpb.Update{u}, 0) }
 	if fit == logLacks {
 		u.Snapshot = a.record()
-		return save() // drops every entry
+		return save() // This drops every entry.
 	}
 	if err := save(); err != nil {
 		return err
 	}
 	u.Snapshot = a.record()
-	return l.Log.SaveSnapshots([]raftpb.Update{u}) // drops no entry
+	return l.Log.SaveSnapshots([]raftpb.Update{u}) // This drops no entry.
 }
 
-// ErrNotListable says that a replica's log and state do not show one moment: the replica is behind, installs a state,
-// or has just cut its log.
+// ErrNotListable says that a replica's log and state do not describe the same moment: the replica is behind, installs a
+// snapshot, or has just compacted its log. The caller tries again.
 var ErrNotListable = errors.New("the replica cannot list its state yet")
 
-// Doubts says whether the entries up to an anchor may differ from those that made the state. That takes a switch whose
-// mark was ignored.
+// Doubts reports whether the log's entries up to an anchor may differ from the entries that made the state. That
+// happens only after a swap whose mark could not be used.
 func (l AnchoredLog) Doubts(state *store.Shard, a Anchor) bool {
 	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
 	_, marked, err := state.Mark()
 	return (marked || err != nil) && marks.Commit < a.Index
 }
 
-// Reach returns the last committed index at which the state is still the state at applied.
+// Reach returns the last committed index up to which no command follows the index applied. The state at applied is also
+// the state at that index.
 func (l AnchoredLog) Reach(applied uint64) (uint64, error) {
 	record, err := l.Log.GetSnapshot(l.Key.Shard, l.Key.Replica)
 	if err != nil {
@@ -131,7 +132,8 @@ func (l AnchoredLog) Reach(applied uint64) (uint64, error) {
 	return index, nil
 }
 
-// AnchorOf carries the term and the membership of the newest snapshot record forward to a state.
+// AnchorOf returns the anchor of a state. It takes the term and the membership from the newest snapshot record, and
+// replays the log's entries from there.
 func (l AnchoredLog) AnchorOf(ctx context.Context, s *store.Snapshot) (Anchor, error) {
 	meta, _, err := queue.PositionOf(s)
 	if err != nil {

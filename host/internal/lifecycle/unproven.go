@@ -13,8 +13,9 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// MarkUnproven notes that a replica's state at index is fetched. A verdict gives way only once the state is healed.
-// After an error the standing is in force, but not on disk yet.
+// MarkUnproven withholds a replica whose state at index is fetched, until a comparison with the other replicas confirms
+// that state. It replaces a quarantine or a dispute only if healed is set. After an error the standing is in effect,
+// but not on disk yet.
 func (i *Isolation) MarkUnproven(key datadir.ReplicaKey, index uint64, healed bool) error {
 	i.setStanding(key, func(s storage.Standing) storage.Standing {
 		if (s.Quarantined || s.Disputed) && !healed {
@@ -25,7 +26,8 @@ func (i *Isolation) MarkUnproven(key datadir.ReplicaKey, index uint64, healed bo
 	return i.saved(key)
 }
 
-// markRepaired makes a replica unproven, unless it has a standing already: every other standing also lasts until a round.
+// markRepaired makes a replica unproven, unless it has a standing already. Every other standing also lasts until the
+// replicas are compared.
 func (i *Isolation) markRepaired(key datadir.ReplicaKey) error {
 	i.setStanding(key, func(s storage.Standing) storage.Standing { return cmp.Or(s, storage.Standing{Unproven: true}) })
 	return i.saved(key)
@@ -40,7 +42,8 @@ func (i *Isolation) saved(key datadir.ReplicaKey) error {
 	return nil
 }
 
-// Proven implements RaftHost.Proven.
+// Proven records that this host's replica has agreed with another replica at an index, and lets an unproven replica
+// serve again. After an error the replica stays unproven.
 func (i *Isolation) Proven(shard uint64, replica queue.ReplicaID, index uint64) error {
 	key := datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}
 	lifted, err := i.lift(key, func(s storage.Standing) bool { return s.Unproven && s.Index <= index })
@@ -51,8 +54,9 @@ func (i *Isolation) Proven(shard uint64, replica queue.ReplicaID, index uint64) 
 	return err
 }
 
-// GuardRepair implements store.Options.GuardRepair. A repair may be false and leaves no wrong checksum, so each replica
-// in the block is unproven on disk before the repair is written.
+// GuardRepair wraps the store's repair of a damaged block (store.Options.GuardRepair). A repair may produce wrong data
+// with a valid checksum. So each replica with keys in the block is marked unproven on disk before the repair is
+// written.
 func (i *Isolation) GuardRepair(inBlock func(shard uint64) bool, repair func() error) (err error) {
 	var keys []datadir.ReplicaKey
 	var shards []uint64

@@ -4,4 +4,6 @@
 // Dragonboat quiesces every idle replica, even one that lags or has lost its leader. The [Quiescer] therefore wakes
 // such replicas, and wakes a replica before it gets a proposal or a read. [Heartbeats] sends one message to each other
 // host in place of the heartbeats of all sleeping shards, and measures the links by it.
+//
+// DESIGN.md has the rules and their reasons.
 package quiesce

@@ -21,38 +21,40 @@ import (
 	"github.com/tierq/tierq/internal/network"
 )
 
-// quickHeartbeat is the pause between two pulses while a link may be losing packets.
+// quickHeartbeat is the pause between two host heartbeats while a link may be losing packets.
 const quickHeartbeat = 30 * time.Millisecond
 
-// Heartbeats stand in for the heartbeats of all sleeping shards: one message to each other host's Raft port in each report
-// interval (host/FORMAT.md#pulse). A pulse shows that the Raft link works, and says after which idle time the sender's
-// replicas sleep. A host of an older version may send none, and may drop them.
+// Heartbeats sends one host heartbeat to each other host's Raft port in each report interval, in place of the Raft
+// heartbeats of all sleeping shards. The message shows that the Raft link works, measures its round trip, and says
+// after which idle time the sender's replicas sleep. An older host may send none, and may drop them. The wire format is
+// the pulse of host/FORMAT.md#pulse.
 type Heartbeats struct {
 	*env.Env
 	peers  *peer.Peers
 	roster *fleetview.Roster
 
 	noSleep bool
-	after   time.Duration // that of sleep
+	after   time.Duration // the idle time after which this host's replicas sleep
 
-	// Set before the host starts.
+	// SetTransport sets transport and deployment.
 	transport  raftio.ITransport
 	deployment uint64
 
-	// onStops takes the leaders whose stop a pulse tells.
+	// onStops is called with the leaders that a host heartbeat reports as gone cold.
 	onStops func(from uint64, stopped []peer.ShardReport)
 	stops   *stopNotices
 
 	mu    sync.Mutex
 	last  map[uint64]heartbeat // by host
-	lossy map[uint64]bool      // the hosts to which many pulses are lost
+	lossy map[uint64]bool      // the hosts to which the connection loses many packets
 }
 
+// heartbeat is the last host heartbeat that has arrived from one host.
 type heartbeat struct {
 	at           time.Time
-	sameIdleTime bool          // it named this host's idle time
-	sent         uint64        // the sender's uptime in ms; 0 from an older version
-	roundTrip    time.Duration // the round trip that it has ended
+	sameIdleTime bool          // the sender's replicas sleep after the same idle time as this host's
+	sent         uint64        // the sender's uptime in ms; 0 from an older host
+	roundTrip    time.Duration // the round trip that this heartbeat has completed
 }
 
 // SetTransport gives the heartbeats their connections. It must be called before Run.
@@ -63,9 +65,10 @@ func (h *Heartbeats) SetTransport(t raftio.ITransport, deployment uint64) {
 // AnnounceStop makes the next heartbeat to a host say that a leader has gone cold, and sends that heartbeat at once.
 func (h *Heartbeats) AnnounceStop(to uint64, leader peer.ShardReport) { h.stops.add(to, leader) }
 
+// IsHostHeartbeat reports whether a message is a host heartbeat, which belongs to no shard.
 func IsHostHeartbeat(m *raftpb.Message) bool { return m.Type == raftpb.Ping && m.ShardID == 0 }
 
-// receive reports whether a message from a source is a pulse, and notes it if so.
+// receive reports whether a message is a host heartbeat, and records it if so.
 func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 	if !IsHostHeartbeat(m) {
 		return false
@@ -82,7 +85,8 @@ func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 	defer h.mu.Unlock()
 	if known {
 		got := heartbeat{at: time.Now(), sameIdleTime: m.Hint == uint64(h.after.Milliseconds()), sent: m.LogIndex}
-		if now := h.stamp(); m.LogTerm != 0 && m.LogTerm <= now { // A greater one is the echo of an earlier process.
+		// A timestamp in the future is the echo of an earlier process of this host.
+		if now := h.stamp(); m.LogTerm != 0 && m.LogTerm <= now {
 			got.roundTrip = time.Duration(now-m.LogTerm) * time.Millisecond
 		}
 		h.last[from] = got
@@ -92,10 +96,11 @@ func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 	return true
 }
 
-// stamp is this host's uptime in ms, and never 0.
+// stamp returns this host's uptime in ms, plus 1 so that it is never 0.
 func (h *Heartbeats) stamp() uint64 { return uint64(h.Tasks.Uptime().Milliseconds()) + 1 }
 
-// echo returns the stamp of a host's last pulse, moved on by the time since its arrival; 0 without a current pulse.
+// echo returns the timestamp of a host's last heartbeat, plus the time since its arrival. That host subtracts the echo
+// from its own time to get the round trip. The result is 0 without a recent heartbeat.
 func (h *Heartbeats) echo(to uint64) uint64 {
 	last, ok := h.current(to)
 	if !ok || last.sent == 0 {
@@ -104,7 +109,8 @@ func (h *Heartbeats) echo(to uint64) uint64 {
 	return last.sent + uint64(time.Since(last.at).Milliseconds())
 }
 
-// LongRoundTrips returns the round trips that are worth a report. An overdue pulse counts, as on a link that loses packets.
+// LongRoundTrips returns, by host, the round trips that are long enough to be worth a report. The delay of an overdue
+// heartbeat counts as a round trip too, which shows a link that loses packets.
 func (h *Heartbeats) LongRoundTrips() (trips map[uint64]time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -130,14 +136,14 @@ func (h *Heartbeats) setLossy(to uint64, lossy bool) {
 	}
 }
 
-// LossyLinks returns the hosts to which many pulses are lost.
+// LossyLinks returns the hosts to which the Raft connection loses many packets.
 func (h *Heartbeats) LossyLinks() []uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Sorted(maps.Keys(h.lossy))
 }
 
-// current returns a host's last pulse, and whether that is younger than the silence.
+// current returns a host's last heartbeat, and whether it has arrived within the Silence.
 func (h *Heartbeats) current(hostID uint64) (heartbeat, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -145,19 +151,20 @@ func (h *Heartbeats) current(hostID uint64) (heartbeat, bool) {
 	return last, ok && time.Since(last.at) < h.Silence
 }
 
-// Arrive says whether a host's Raft messages arrive.
+// Arrive reports whether a host's heartbeats arrive, which shows that the Raft link from that host works.
 func (h *Heartbeats) Arrive(hostID uint64) bool {
 	_, ok := h.current(hostID)
 	return ok
 }
 
-// sleepsAlike says whether a host's Raft messages arrive, and its replicas sleep when this host's do.
+// sleepsAlike reports whether a host's heartbeats arrive, and its replicas sleep after the same idle time as this
+// host's.
 func (h *Heartbeats) sleepsAlike(hostID uint64) bool {
 	last, ok := h.current(hostID)
 	return ok && last.sameIdleTime
 }
 
-// Run keeps one sender for each other host until ctx ends. A link that hangs then holds up no other link.
+// Run keeps one sending goroutine for each other host until ctx ends. A link that hangs then holds up no other link.
 func (h *Heartbeats) Run(ctx context.Context) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
@@ -182,8 +189,8 @@ func (h *Heartbeats) Run(ctx context.Context) {
 	}
 }
 
-// send sends pulses to a host until ctx ends. A silent host is dialled less often, but it is dialled: only the peer
-// link between the two hosts may be cut.
+// send sends heartbeats to a host until ctx ends. A host that does not report is still dialled, though less often,
+// because only the peer link between the two hosts may be cut.
 func (h *Heartbeats) send(ctx context.Context, to uint64) {
 	var tried time.Time
 	for ctx.Err() == nil {
@@ -201,8 +208,9 @@ func (h *Heartbeats) address(hostID uint64) (string, bool) {
 	return address, ok && h.roster.FleetName() != ""
 }
 
-// hint is this host's idle time in ms, or 0 if the receiver's replicas must stay awake: this host does not sleep, its
-// reports do not arrive, or it is stalled, so that its leaders could not send heartbeats.
+// hint returns the idle time in ms that the heartbeat announces. It returns 0 if the receiver's replicas must stay
+// awake: this host never sleeps, its reports do not arrive, or it is stalled, so that its leaders could not send Raft
+// heartbeats.
 func (h *Heartbeats) hint(to uint64) uint64 {
 	if h.noSleep || !h.peers.Answers(to) || !h.roster.Condition(h.HostID).Works() {
 		return 0
@@ -210,6 +218,7 @@ func (h *Heartbeats) hint(to uint64) uint64 {
 	return uint64(h.after.Milliseconds())
 }
 
+// Batch returns a batch with one host heartbeat for a host.
 func (h *Heartbeats) Batch(to uint64) raftpb.MessageBatch {
 	return raftpb.MessageBatch{
 		DeploymentId: h.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: engine.Target(h.HostID),
@@ -219,7 +228,8 @@ func (h *Heartbeats) Batch(to uint64) raftpb.MessageBatch {
 	}
 }
 
-// sendAt sends pulses on one connection. A failure needs no report: the other host misses the pulses, and says so.
+// sendAt sends heartbeats on one connection, until that fails or the host's address changes. A failure is not logged,
+// because the other host misses the heartbeats and reports that.
 func (h *Heartbeats) sendAt(ctx context.Context, to uint64, address string) {
 	var socket net.Conn
 	var loss health.LossMeter

@@ -18,7 +18,7 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// The engine's constants, in election timeouts.
+// These are dragonboat's own constants, in election timeouts.
 const (
 	// quiesceElections is how long a replica hears only heartbeats before the engine quiesces it.
 	quiesceElections = 20
@@ -26,9 +26,9 @@ const (
 	graceElections = 2
 )
 
-// Quiescer lets idle shards sleep, and wakes them (DESIGN.md). The engine quiesces every idle replica, whatever
-// the state of its shard, and does not wake it for a proposal or a lost leader. The host therefore follows each
-// replica's idle time from outside, and wakes a shard by a quorum read, which every voter counts as activity.
+// Quiescer lets idle shards sleep, and wakes them. Dragonboat quiesces every idle replica, whatever the state of its
+// shard, and does not wake it for a proposal or a lost leader. The Quiescer therefore mirrors each replica's idle timer
+// by watching its messages. It wakes a shard by a quorum read, which every voter counts as activity.
 type Quiescer struct {
 	*env.Env
 	engine    *engine.Engine
@@ -44,13 +44,13 @@ type Quiescer struct {
 	Heartbeats *Heartbeats
 }
 
-// activity says when a replica last did what, as times since the host's start.
+// activity mirrors dragonboat's idle timer of one replica. Each field is the host's uptime at the last such event.
 type activity struct {
-	active         atomic.Int64 // something restarted the engine's idle time
-	woken          atomic.Int64 // that happened while the replica may have slept
-	heartbeat      atomic.Int64 // a heartbeat or its answer came
-	quiesced       atomic.Int64 // the engine said that the replica is quiesced
-	leaderQuiesced atomic.Int64 // its leader said so of itself; 0: the watch has dealt with that
+	active         atomic.Int64 // a message or a read has reset the idle timer
+	woken          atomic.Int64 // the timer was reset while the replica may have been asleep
+	heartbeat      atomic.Int64 // a Raft heartbeat or its response has arrived
+	quiesced       atomic.Int64 // the replica has announced that it is quiesced
+	leaderQuiesced atomic.Int64 // its leader has announced the same; the watcher resets this to 0
 }
 
 // activities holds the activity of each replica.
@@ -95,30 +95,30 @@ func (q *Quiescer) now() time.Duration { return q.Tasks.Uptime() }
 
 func (q *Quiescer) since(at *atomic.Int64) time.Duration { return q.now() - time.Duration(at.Load()) }
 
-// Allowed says whether the engine may quiesce this host's replica of a shard.
+// Allowed reports whether the engine may quiesce this host's replica of a shard.
 func (q *Quiescer) Allowed(shard uint64) bool { return !q.noSleep && shard != catalog.ShardID }
 
-// mayBeAsleep says whether a replica sleeps or is about to. It errs towards yes.
+// mayBeAsleep reports whether a replica sleeps or is about to. In doubt, it returns true.
 func (q *Quiescer) mayBeAsleep(run *engine.Replica) bool {
 	a := activities.Of(run)
 	return q.Allowed(run.Shard) &&
 		(a.quiesced.Load() > a.active.Load() || q.since(&a.active) >= q.after-graceElections*q.election)
 }
 
-// Asleep says whether a replica is idle and its shard's heartbeats have stopped.
+// Asleep reports whether a replica is idle and its shard's heartbeats have stopped.
 func (q *Quiescer) Asleep(run *engine.Replica) bool {
 	a := activities.Of(run)
 	return q.Allowed(run.Shard) && q.since(&a.active) >= q.after && q.since(&a.heartbeat) > q.election
 }
 
-// quiesced says whether the engine has told of a replica's sleep, and nothing has come since that would end it.
+// quiesced reports whether the replica has announced its sleep, and no message has arrived since that would wake it.
 func (q *Quiescer) quiesced(run *engine.Replica) bool {
 	a := activities.Of(run)
 	dozed := a.quiesced.Load()
 	return dozed > a.active.Load() && time.Duration(a.heartbeat.Load()-dozed) < graceElections*q.election
 }
 
-// markActive notes that the engine's idle time of a replica begins anew.
+// markActive records that dragonboat has reset a replica's idle timer. It calls OnWake if the replica may have slept.
 func (q *Quiescer) markActive(run *engine.Replica) {
 	was, now := q.mayBeAsleep(run), int64(q.now())
 	activities.Of(run).active.Store(now)
@@ -141,10 +141,11 @@ func (q *Quiescer) Use(run *engine.Replica) {
 	}
 }
 
-// wake restarts the idle time of all voters of a shard that this replica reaches. It does not block.
+// wake resets the idle timers of all voters of a shard that this replica reaches. It does not block.
 //
-// A follower's election timer runs on during its sleep, so the follower campaigns at its first tick. That is right if
-// its leader is lost. Otherwise the follower first gets the heartbeat that its leader would have sent.
+// A follower's election timer runs on during its sleep, so a woken follower campaigns at its first tick. That is right
+// if its leader is lost. If the leader is known to be alive, wake first injects the heartbeat that the leader would
+// have sent.
 func (q *Quiescer) wake(run *engine.Replica) {
 	if q.mayBeAsleep(run) {
 		if leader, term := q.engine.OwnLeader(run.Shard); leader != run.ID && q.trusts(run.Shard, leader, term) {
@@ -155,14 +156,14 @@ func (q *Quiescer) wake(run *engine.Replica) {
 	}
 	if !run.Witness { // A witness cannot read, and never campaigns.
 		if _, err := q.engine.RequestRead(run.Shard, q.election); err != nil {
-			return // The replica starts, stops or is full of reads. The watch comes back.
+			return // The replica is starting, stopping, or has too many reads. The watcher tries again.
 		}
 	}
 	q.markActive(run)
 }
 
-// trusts says whether another replica's host has lately reported that replica as the leader of a term. The bound is
-// half of the silence, so that no host still trusts a leader that another host has found silent.
+// trusts reports whether a leader's host has recently reported that the leader still leads in a term. "Recently" is
+// half of the Silence, so that no host still trusts a leader that another host has found silent.
 func (q *Quiescer) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
 	hostID, ok := q.roster.HostOf(shard, leader)
 	if leader == 0 || !ok {
@@ -174,7 +175,8 @@ func (q *Quiescer) trusts(shard uint64, leader queue.ReplicaID, term uint64) boo
 		ok && !r.Cold && r.Replica == uint64(leader) && r.Leader == r.Replica && r.Term == term
 }
 
-// Messages follows what arrives for the engine, and drops what the engine must not get.
+// Messages wraps the handler of arriving messages. It updates the idle timers, takes out the host heartbeats, and drops
+// the messages that would wrongly put a replica to sleep or depose a sleeping leader.
 func (q *Quiescer) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		kept := batch.Requests[:0]
@@ -212,8 +214,9 @@ func (q *Quiescer) admits(m *raftpb.Message) bool {
 	return true
 }
 
-// follows says whether a replica falls asleep because another one has. Only a leader takes its followers along, and
-// only those that are nearly there: the engine would let any late message of any replica put a busy shard to sleep.
+// follows reports whether a Quiesce message may put a replica to sleep. Only a leader's message may, and only if the
+// follower is about to sleep anyway. Dragonboat would let any late Quiesce message of any replica put a busy shard to
+// sleep.
 func (q *Quiescer) follows(run *engine.Replica, from queue.ReplicaID) bool {
 	if leader, _ := q.engine.OwnLeader(run.Shard); leader != from {
 		return false
@@ -222,9 +225,9 @@ func (q *Quiescer) follows(run *engine.Replica, from queue.ReplicaID) bool {
 	return q.mayBeAsleep(run) && q.maySleep(run)
 }
 
-// keepsLeader says whether a pre-vote must be dropped, as the engine drops it at a replica that hears its leader. A
-// sleeping replica would grant it, and a host that restarts would take the lead of all its shards. A leader that has
-// just woken would grant it too, until its next tick.
+// keepsLeader reports whether a pre-vote must be dropped to protect a sleeping leader. Dragonboat drops it only at a
+// replica that hears its leader. A sleeping replica would grant it, so a host that restarts would take the leadership
+// of all its shards. A leader that has just woken would grant it too, until its next tick.
 func (q *Quiescer) keepsLeader(run *engine.Replica, m *raftpb.Message) bool {
 	leader, term := q.engine.OwnLeader(run.Shard)
 	switch {
@@ -236,7 +239,7 @@ func (q *Quiescer) keepsLeader(run *engine.Replica, m *raftpb.Message) bool {
 	return q.mayBeAsleep(run) && q.trusts(run.Shard, leader, term)
 }
 
-// Sent notes the replicas that tell others of their sleep.
+// Sent looks at the messages that the engine sends, and records the replicas that announce their sleep.
 func (q *Quiescer) Sent(batch raftpb.MessageBatch) {
 	for i := range batch.Requests {
 		if m := &batch.Requests[i]; m.Type == raftpb.Quiesce {

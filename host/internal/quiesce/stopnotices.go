@@ -9,11 +9,12 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// maxStopNotices bounds the notices that wait for one host. A follower that misses its notice wakes the shard again.
+// maxStopNotices bounds the notices that wait for one host. A follower that misses its notice only wakes the shard
+// again.
 const maxStopNotices = 4096
 
-// stopNotices tell followers by a pulse that their leader has gone cold, if no report reaches their host
-// (host/FORMAT.md#pulse). Safe for concurrent use.
+// stopNotices queues the news that a leader has gone cold, for hosts that the peer API cannot reach. The notices travel
+// in the host heartbeats (host/FORMAT.md#pulse). Safe for concurrent use.
 type stopNotices struct {
 	added *task.Broadcast
 
@@ -44,7 +45,7 @@ func (n *stopNotices) take(to uint64) []raftpb.Entry {
 	return entries
 }
 
-// decodeStops returns the notices of a pulse as the reports of cold leaders.
+// decodeStops converts the notices in a host heartbeat into the reports of cold leaders.
 func decodeStops(entries []raftpb.Entry) (stopped []peer.ShardReport) {
 	for _, e := range entries {
 		stopped = append(stopped, peer.ShardReport{

@@ -13,27 +13,27 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// watchEvery is how often the watch looks at the other hosts. A change there makes it look at all replicas.
+// watchEvery is how often the watcher checks the other hosts. A change there makes it check all replicas at once.
 const watchEvery = 50 * time.Millisecond
 
-// watcher keeps the shards awake that are not calm. It goes by states, not by events, so a wake that is lost is
-// repeated. One goroutine owns it.
+// watcher keeps the shards awake in which Raft still has work, such as a lagging follower or a missing leader. It acts
+// on states and not on events, so a wake that is lost is repeated. One goroutine owns it.
 type watcher struct {
 	*Quiescer
 	hosts   map[uint64]contact
-	changed time.Duration // when hosts last did
-	next    time.Duration // when all replicas are looked at again
+	changed time.Duration // the uptime at which hosts last changed
+	next    time.Duration // the uptime at which all replicas are checked again
 }
 
-// contact is how this host hears another one.
+// contact is how well this host hears another host.
 type contact struct {
-	alive, silent bool // neither: never heard; a stalled host is silent
+	alive, silent bool // both are false if the host was never heard; a stalled host is silent
 	heartbeats    bool
-	cut           bool // alive, but Raft does not reach it both ways
+	cut           bool // the host is alive, but Raft messages do not pass in both directions
 	process       uint64
 }
 
-// Watch runs until ctx ends.
+// Watch keeps the shards awake that must not sleep, until ctx ends. It also tells the tracker which hosts are silent.
 func (q *Quiescer) Watch(ctx context.Context) {
 	w := &watcher{Quiescer: q}
 	every := min(q.after/10, q.Silence)
@@ -69,7 +69,8 @@ func (w *watcher) checkHosts() bool {
 	return true
 }
 
-// check wakes a replica that must not sleep, long before the engine would quiesce it.
+// check wakes a replica that must not sleep, long before the engine would quiesce it. news says that the contact to
+// some host has changed.
 func (w *watcher) check(run *engine.Replica, news bool) {
 	if run.Witness || !w.Allowed(run.Shard) {
 		return
@@ -86,8 +87,8 @@ func (w *watcher) check(run *engine.Replica, news bool) {
 	}
 }
 
-// leftAwake says whether a follower is still awake after its leader has fallen asleep. The follower would campaign.
-// After a wake all replicas count their idle time from the same moment.
+// leftAwake reports whether a follower is still awake after its leader has fallen asleep. Such a follower would miss
+// the heartbeats, and campaign. A wake of the shard resets the idle timers of all replicas at the same moment.
 func (w *watcher) leftAwake(run *engine.Replica) bool {
 	left := activities.Of(run).leaderQuiesced.Load()
 	if left == 0 {
@@ -101,8 +102,8 @@ func (w *watcher) leftAwake(run *engine.Replica) bool {
 	return activities.Of(run).active.Load() < left && !w.quiesced(run)
 }
 
-// yields says whether a follower of a leader that has just fallen silent lets another follower campaign first. Both
-// would campaign at their next tick, and might split the votes.
+// yields reports whether a follower should let another follower campaign first, after their leader has just fallen
+// silent. If both were woken, both would campaign at their next tick, and might split the vote.
 func (w *watcher) yields(run *engine.Replica) bool {
 	due := w.changed + w.election
 	leader, _ := w.engine.OwnLeader(run.Shard)
@@ -122,8 +123,8 @@ func (w *watcher) yields(run *engine.Replica) bool {
 	return true
 }
 
-// maySleep says whether Raft has nothing to do in a shard, as far as this host can tell: the leader and a quorum are
-// there, and every replica on a host that is alive is level with this one and can sleep too.
+// maySleep reports whether Raft has nothing to do in a shard, as far as this host can tell. The leader and a quorum
+// must be alive, and every replica on a live host must be up to date and able to sleep too.
 func (q *Quiescer) maySleep(run *engine.Replica) bool {
 	own := q.engine.OwnReport(run)
 	p, ok := q.roster.Placement(run.Shard)
@@ -152,7 +153,8 @@ func (q *Quiescer) maySleep(run *engine.Replica) bool {
 	return led && there > voters/2
 }
 
-// isInStep says whether another replica runs, is where this host's replica is, and sleeps when this one does.
+// isInStep reports whether another replica runs, has the same leader, term and indexes as this host's, and sleeps after
+// the same idle time.
 func (q *Quiescer) isInStep(own peer.ShardReport, r catalog.Replica) bool {
 	got, ok := q.peers.Reported(r.HostID, own.Shard)
 	switch {

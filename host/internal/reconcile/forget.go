@@ -12,13 +12,14 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// ForgetShards drops what this host still has of the shards that the catalog has forgotten.
+// ForgetShards drops what this host still has of the deleted shards that the catalog has forgotten, until ctx ends.
 //
-// The removal of a replica cannot do that. Until all hosts have removed theirs, messages and chunks of the shard may
-// arrive, and the journal and the engine's folder say that this host's replica is gone.
+// The removal of a replica cannot do that. Until all hosts have removed their replicas, messages and chunks of the
+// shard may still arrive. The journal and dragonboat's folder must stay until then, to show that this host's replica is
+// gone.
 func (rc *Reconciler) ForgetShards(ctx context.Context) {
 	var warning task.Occasionally
-	var seen *catalog.View // nil: all replicas must be looked at
+	var seen *catalog.View // nil if all replicas must be checked
 	for ; ctx.Err() == nil; task.Pause(ctx, rc.ReconcileInterval) {
 		v := rc.roster.Catalog()
 		var changed []uint64

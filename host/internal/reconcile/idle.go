@@ -27,24 +27,26 @@ import (
 )
 
 const (
-	// minIdle is how long a replica has applied nothing and had no call before it stops. That is longer than a new
-	// home waits for the old one, so no home of a cold shard has a lease (home.Options.Rested).
+	// minIdle is the least time without an applied entry or a call before a replica stops. It is longer than a
+	// new home waits for the old home's lease to end, so no home of a cold shard still has a lease
+	// (home.Options.Rested).
 	minIdle = 1200 * time.Millisecond
-	// checkEvery is how often a host looks at its running replicas.
+	// checkEvery is how often the IdleStopper checks the running replicas.
 	checkEvery = 200 * time.Millisecond
-	// wakeCost is the time for which a replica can run idle at the cost of one wake.
+	// wakeCost is the cost of one wake, as the time for which an idle replica could run with the same CPU.
 	wakeCost = 10 * time.Second
-	// syncSummariesEvery and syncNotesAt bound the notes that a crash takes away, in time and number. Those replicas must
-	// run once more.
+	// The summaries of stopped replicas are flushed every syncSummariesEvery, or once syncSummariesAt of them are
+	// unflushed. A replica whose summary is lost in a crash must run once more.
 	syncSummariesEvery = 10 * time.Second
 	syncSummariesAt    = 512
-	// The log of a cold replica keeps its share of half the host's log, within these bytes.
+	// A cold replica may keep an equal share of half the host's log, but at least minColdLog and at most maxColdLog
+	// bytes.
 	minColdLog, maxColdLog = 16 << 10, 1 << 20
 )
 
-// IdleStopper stops idle replicas. A shard's leader stops first, once all replicas are willing, and the others follow its
-// report. One goroutine judges all replicas, and never waits for a stop: a follower that heard late of its leader's
-// stop would campaign, and so wake the shard again.
+// IdleStopper stops idle replicas, which then are cold. A shard's leader stops first, once all replicas have reported
+// that they are ready. The others stop when they get the leader's report. One goroutine checks all replicas, and never
+// waits for a stop: a follower that learned late of its leader's stop would campaign, and so wake the shard again.
 type IdleStopper struct {
 	*env.Env
 	cfg        Config
@@ -60,12 +62,12 @@ type IdleStopper struct {
 	waker      *coldstart.Waker
 	peers      *peer.Peers
 	heartbeats *quiesce.Heartbeats
-	settled    func(catalog.Placement) bool // the reconciler's
+	settled    func(catalog.Placement) bool // reports whether the reconciler has nothing to do for a shard
 
 	woken    uint64 // the waker's count at the last tick
 	wakeRate float64
-	stops    []func() // those that the present round has found due
-	leaders  bool     // a leader is among them
+	stops    []func() // the stops that the present round has planned
+	leaders  bool     // one of those stops is a leader's
 	synced   time.Duration
 
 	unsynced atomic.Int64
@@ -79,6 +81,7 @@ var leaving = engine.NewSlot[atomic.Bool]()
 // Stopped returns how many replicas have gone cold since the host's start.
 func (s *IdleStopper) Stopped() uint64 { return s.stopped.Load() }
 
+// Run stops idle replicas until ctx ends.
 func (s *IdleStopper) Run(ctx context.Context) {
 	ticker := time.NewTicker(checkEvery)
 	defer ticker.Stop()
@@ -101,20 +104,21 @@ func (s *IdleStopper) Run(ctx context.Context) {
 	}
 }
 
-// updateWakeRate keeps the wakes a second, averaged over about two seconds.
+// updateWakeRate updates the moving average of wakes per second, over about two seconds.
 func (s *IdleStopper) updateWakeRate() {
 	woken, _ := s.waker.Counts()
 	s.wakeRate += (float64(woken-s.woken)/checkEvery.Seconds() - s.wakeRate) / 10
 	s.woken = woken
 }
 
-// softLimitAt is the crowd of a host with so many wakes a second.
+// softLimitAt returns the number of running replicas above which idle ones stop early, for a given rate of wakes per
+// second.
 func softLimitAt(wakeRate float64) int {
-	const walked = 1024 // replicas a second
+	const walked = 1024 // how many replicas per second dragonboat may walk because of wakes
 	return max(int(walked/max(wakeRate, walked/coldstart.SoftLimit)), coldstart.MinSoftLimit)
 }
 
-// beginStops runs a round's stops side by side, so that the engine lists its replicas once for many of them.
+// beginStops runs a round's stops in parallel, so that dragonboat rebuilds its list of replicas once for many of them.
 func (s *IdleStopper) beginStops() {
 	if stops, leaders := s.stops, s.leaders; len(stops) > 0 {
 		s.stops, s.leaders = nil, false
@@ -124,13 +128,15 @@ func (s *IdleStopper) beginStops() {
 				all.Go(stop)
 			}
 			if all.Wait(); leaders {
-				s.peers.ReportSoon() // The followers stop before they miss their leader.
+				// The followers must learn of the stop before they miss their leader's heartbeats.
+				s.peers.ReportSoon()
 			}
 		})
 	}
 }
 
-// onReport lets a running replica follow its leader, and postpones the wake of a replica that has missed something.
+// onReport handles another host's report of a stop. A running replica may now follow its leader. A cold replica that
+// lags behind the report is added to the Scheduler's backlog.
 func (s *IdleStopper) onReport(shard uint64) {
 	p, r, ok := s.summaries.Own(shard)
 	if run, runs := s.engine.Replica(shard); runs {
@@ -140,7 +146,7 @@ func (s *IdleStopper) onReport(shard uint64) {
 	}
 }
 
-// nearMaxRunning says whether calls will soon be refused for the number of running replicas.
+// nearMaxRunning reports whether calls will soon be refused because too many replicas run.
 func (s *IdleStopper) nearMaxRunning() bool {
 	running := s.engine.Count()
 	return running > s.cfg.MaxRunning*3/4 || running > coldstart.LowMemoryRunning*3/4 && s.cfg.LowMemory()
@@ -150,7 +156,8 @@ func (s *IdleStopper) aboveSoftLimit() bool {
 	return s.engine.Count() > min(softLimitAt(s.wakeRate), s.cfg.MaxRunning/4)
 }
 
-// idleTime is how long a replica must have applied nothing before it wants to stop.
+// idleTime returns how long a replica must have applied nothing before it asks to stop. The time is shorter on a host
+// that runs many replicas, and longer for a shard that was woken soon after its last stop.
 func (s *IdleStopper) idleTime(shard uint64) time.Duration {
 	switch {
 	case s.nearMaxRunning():
@@ -161,7 +168,7 @@ func (s *IdleStopper) idleTime(shard uint64) time.Duration {
 	return s.cfg.ColdAfter * s.summaries.Patience(shard)
 }
 
-// check judges a running replica, and stops it if its turn has come.
+// check publishes whether a running replica is ready to stop, and plans its stop if the other replicas allow that.
 func (s *IdleStopper) check(run *engine.Replica) {
 	p, _, ok := s.summaries.Own(run.Shard)
 	if !ok || leaving.Of(run).Load() || s.waker.Waking(run.Shard) {
@@ -196,7 +203,8 @@ func (s *IdleStopper) check(run *engine.Replica) {
 	}
 }
 
-// planStop adds a replica to the round's stops. ifNeeded, unless nil, is called if the replica stays.
+// planStop adds a replica to the round's stops. ifNeeded, unless nil, is called if the replica is used meanwhile and
+// keeps running.
 func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touched time.Duration, ifNeeded func()) {
 	early := max(2*s.idleTime(run.Shard), min(wakeCost, 2*s.cfg.ColdAfter))
 	leaving.Of(run).Store(true)
@@ -209,11 +217,14 @@ func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touche
 	})
 }
 
-// readiness says whether a replica could stop, and when its shard has work again.
-func (s *IdleStopper) readiness(p catalog.Placement, run *engine.Replica, touched time.Duration) (_ peer.Rest, due queue.Stamp) {
+// readiness returns whether a replica is busy, is willing to stop, or wants to stop. due is when its shard must run
+// again, or 0.
+func (s *IdleStopper) readiness(
+	p catalog.Placement, run *engine.Replica, touched time.Duration,
+) (_ peer.Rest, due queue.Stamp) {
 	now := s.Tasks.Uptime()
 	idle := now - run.AppliedAt()
-	if run.Witness { // It applies nothing, so its messages count.
+	if run.Witness { // A witness applies nothing, so its last message counts.
 		idle = now - quiesce.ActiveAt(run)
 	}
 	if min(idle, now-touched) < minIdle || len(s.standings.Of(run.Shard)) > 0 || !s.settled(p) {
@@ -236,14 +247,14 @@ func (s *IdleStopper) readiness(p catalog.Placement, run *engine.Replica, touche
 	return rest, due
 }
 
-// isUnused says whether a shard has never had a message, and has no group. It runs only because it was created before
-// the fleet let shards go cold: a later shard would be unborn.
+// isUnused reports whether a shard has never had a message, and has no group. Such a shard runs only because it was
+// created before the fleet let shards go cold. A later shard would not have been started before its first use.
 func isUnused(run *engine.Replica) bool {
 	state, ok := run.State()
 	return ok && state.Meta().Last == 0 && len(state.Groups()) == 0
 }
 
-// hasAppliedAll says whether a replica's whole log is committed, and its state has every command of that log.
+// hasAppliedAll reports whether a replica's whole log is committed, and its state has every command of that log.
 func (s *IdleStopper) hasAppliedAll(run *engine.Replica) bool {
 	marks, ok := s.engine.LogMarks(run.Shard)
 	applied := run.Applied()
@@ -260,8 +271,9 @@ func (s *IdleStopper) hasAppliedAll(run *engine.Replica) bool {
 		!slices.ContainsFunc(rest, func(e raftpb.Entry) bool { return len(e.Cmd) > 0 && !e.IsConfigChange() })
 }
 
-// hasShortLog says whether a replica's log may stay as it is. A wake reads the whole log, and nobody cuts the log of a
-// cold replica. A longer log is cut first. It waits for a replica that is away, unless the host is crowded.
+// hasShortLog reports whether a replica's log is short enough for it to go cold, and otherwise begins a compaction. A
+// wake reads the whole log, and a cold replica's log is never compacted. The compaction keeps the entries that an
+// absent replica needs, unless the host is above its soft limit.
 func (s *IdleStopper) hasShortLog(run *engine.Replica, rest peer.Rest) bool {
 	log := s.engine.RaftLog()
 	size := log.EntryBytes(run.Shard, uint64(run.ID))
@@ -279,8 +291,9 @@ func (s *IdleStopper) hasShortLog(run *engine.Replica, rest peer.Rest) bool {
 	return false
 }
 
-// allAgree says whether every other full replica that is up is willing to stop where the leader is, and whether some
-// replica wants to. A replica that could not hear of the stop would campaign.
+// allAgree reports whether a leader may stop. Every other full replica that is up must be willing to stop at the
+// leader's last index, and some replica must want to stop. Each must also be able to hear of the stop, or it would
+// campaign.
 func (s *IdleStopper) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 	wanted := own.Rest == peer.RestWanted
 	for _, r := range p.Replicas {
@@ -298,8 +311,8 @@ func (s *IdleStopper) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 	return wanted
 }
 
-// nobodyLeads says whether a witness may stop: no full replica is known to run, and its last leader, if that is up,
-// has stopped in its term or later.
+// nobodyLeads reports whether a witness may stop. No full replica may be known to run. The witness's last leader, if
+// its host is up, must have stopped in the witness's term or later.
 func (s *IdleStopper) nobodyLeads(p catalog.Placement, own peer.ShardReport) bool {
 	return !slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
 		if r.Birth == catalog.BirthWitness || r.State.Gone() || !s.roster.Up(r.HostID) {
@@ -310,10 +323,11 @@ func (s *IdleStopper) nobodyLeads(p catalog.Placement, own peer.ShardReport) boo
 	})
 }
 
-// stop stops a replica, unless it was touched since it was judged. A wake within early makes it more patient.
+// stop makes a replica cold and stores its summary, unless the replica was used since touched. If the replica is woken
+// again within early, it waits longer before its next stop.
 func (s *IdleStopper) stop(run *engine.Replica, own peer.ShardReport, touched time.Duration, early time.Duration) bool {
 	if run.Witness && !s.leaderIsCold(own) {
-		own.Term = 0 // The leader may only be cut off, so each of its messages wakes the witness.
+		own.Term = 0 // The leader may only be cut off. With term 0, each of its messages wakes the witness.
 	}
 	own.Cold, own.Rest, own.Starved = true, peer.RestBusy, false
 	note := cold.Note{ShardReport: own, Settings: cold.SettingsOf(s.roster.Catalog(), run.Shard)}
@@ -350,7 +364,7 @@ func (s *IdleStopper) leaderIsCold(own peer.ShardReport) bool {
 	return got.Cold && got.Term >= own.Term
 }
 
-// syncSummaries makes many notes durable by one flush.
+// syncSummaries flushes the store in the background when that is due, which makes many summaries durable at once.
 func (s *IdleStopper) syncSummaries() {
 	now, unsynced := s.Tasks.Uptime(), s.unsynced.Load()
 	due := unsynced >= syncSummariesAt || unsynced > 0 && now-s.synced >= syncSummariesEvery

@@ -15,7 +15,8 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// ledShards implements moves.Shards. Only the reconciler's tasks call it, which end before the engine closes.
+// ledShards implements moves.Shards, the operations on Raft that a move needs. Only the reconciler's tasks call it, and
+// those end before the engine closes.
 type ledShards struct {
 	engine   *engine.Engine
 	tracker  *tracker.Tracker

@@ -74,7 +74,7 @@ func New(e *env.Env, o Options) (*Reconciler, *IdleStopper) {
 	}
 	return r, &IdleStopper{
 		Env: e, cfg: o.Config, engine: o.Engine, disk: o.Storage.Disk, store: o.Storage.Store, summaries: o.Summaries,
-		roster: o.Roster, standings: o.Standings, pins: o.Pins, compactor: o.Compactor, runner: o.Runner, waker: o.Waker,
-		peers: o.Peers, heartbeats: o.Heartbeats, settled: r.settled,
+		roster: o.Roster, standings: o.Standings, pins: o.Pins, compactor: o.Compactor, runner: o.Runner,
+		waker: o.Waker, peers: o.Peers, heartbeats: o.Heartbeats, settled: r.settled,
 	}
 }

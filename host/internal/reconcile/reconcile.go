@@ -27,14 +27,15 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// itemTimeout bounds what one shard may cost the reconcile loop.
+// itemTimeout bounds one attempt to reconcile one shard.
 const itemTimeout = 10 * time.Second
 
-// itemsAtOnce bounds the shards that are worked on at the same time: a shard may wait for its leader, or for the catalog, and
-// the others must not wait with it.
+// itemsAtOnce bounds the shards that are reconciled at the same time. One shard may wait for its leader or for the
+// catalog, and the others must not wait with it.
 const itemsAtOnce = 16
 
-// Reconciler makes this host's replicas what the catalog says. This file has its loop, and reconcileshard.go its rules.
+// Reconciler makes this host's replicas match the catalog. This file has its loop and its work queue, and shard.go has
+// the rules for one shard.
 type Reconciler struct {
 	*env.Env
 	status    *fleetview.Status
@@ -55,36 +56,37 @@ type Reconciler struct {
 	waker     *coldstart.Waker
 	scheduler *coldstart.Scheduler
 
-	// beforeRemovedReport, if not nil, may keep the removal of a replica's data from the catalog: a test's crash.
+	// beforeRemovedReport, if not nil, lets a test simulate a crash between the removal of a replica's data and the
+	// report to the catalog.
 	beforeRemovedReport func(shard uint64, id queue.ReplicaID) error
 
-	wake task.Signal // a shard is marked
+	wake task.Signal // is notified when a shard is added to marked
 
 	mu      sync.Mutex
 	marked  map[uint64]bool
 	items   map[uint64]*item
-	urgent  []uint64 // the busy items that no worker has yet
-	normal  []uint64 // the same, after those
+	urgent  []uint64 // the queue of the catalog and of the shards that run
+	normal  []uint64 // the queue of the other shards
 	workers int
 }
 
-// item is a shard that has work, or trouble.
+// item is the state of a shard that is being reconciled, or whose last attempt has failed.
 type item struct {
-	busy  bool // it is in the line, or a worker has it
-	again bool // and must do so once more
+	busy  bool // the shard is queued, or a worker has it
+	again bool // the shard must be reconciled once more after the present attempt
 
-	failures int  // rounds in a row that failed for what passes by itself
-	waiting  bool // a goroutine waits to visit it again
-	lost     bool // only a change of the catalog helps
+	failures int  // the number of transient failures in a row
+	waiting  bool // a goroutine waits to queue the shard again
+	lost     bool // the replica's data are lost, so only a change of the catalog can help
 
-	// What it complains of, since when, and whether that was logged.
+	// These are the text of the last error, the time when it first occurred, and whether it has been logged.
 	text   string
 	since  time.Time
 	logged bool
 }
 
-// Run makes this host run what the catalog says. It looks at all replicas only at the start, or if the catalog does not
-// remember its changes. Otherwise it looks at what has changed, and every few seconds at what runs or has trouble.
+// Run reconciles until ctx ends. It checks all replicas only at the start, or if the catalog no longer knows what has
+// changed. Otherwise it checks the shards that have changed, and every few seconds those that run or have failed.
 func (rc *Reconciler) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -117,7 +119,8 @@ func (rc *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// candidates returns the shards of one round; seen is the view of the last round, or nil.
+// candidates returns the shards that one round checks. seen is the catalog of the last round, or nil. routine adds the
+// shards that run or have failed.
 func (rc *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []uint64) {
 	known := seen != nil && rc.summaries.OnIn(seen) == rc.summaries.OnIn(v)
 	if known {
@@ -150,7 +153,7 @@ func (rc *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []
 	return slices.Compact(shards)
 }
 
-// Revisit has the next round look at a shard. It does not block.
+// Revisit makes the next round check a shard. It does not block.
 func (rc *Reconciler) Revisit(shard uint64) {
 	rc.mu.Lock()
 	rc.marked[shard] = true
@@ -158,7 +161,7 @@ func (rc *Reconciler) Revisit(shard uint64) {
 	rc.wake.Notify()
 }
 
-// hasNoWork says whether there is nothing to do for a shard, nor to say of it: what most shards of a round are.
+// hasNoWork reports whether a shard is settled and has no open failure, as most shards of a round are.
 func (rc *Reconciler) hasNoWork(p catalog.Placement) bool {
 	rc.mu.Lock()
 	quiet := rc.items[p.Shard] == nil
@@ -166,7 +169,8 @@ func (rc *Reconciler) hasNoWork(p catalog.Placement) bool {
 	return quiet && rc.settled(p)
 }
 
-// visit has a shard worked on. The catalog and the shards that run go first, because many cold ones may have work.
+// visit queues a shard for a worker. The catalog and the running shards go first, because many cold shards may have
+// work too.
 func (rc *Reconciler) visit(ctx context.Context, shard uint64) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -195,7 +199,7 @@ func (rc *Reconciler) visit(ctx context.Context, shard uint64) {
 	}
 }
 
-// next gives a worker its next shard, or ends the worker.
+// next returns a worker's next shard. If it returns false, the worker must end.
 func (rc *Reconciler) next() (shard uint64, ok bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -210,7 +214,7 @@ func (rc *Reconciler) next() (shard uint64, ok bool) {
 	return 0, false
 }
 
-// work reconciles a shard until nobody asks for it again.
+// work reconciles a shard, and repeats that as long as further attempts are asked for.
 func (rc *Reconciler) work(ctx context.Context, shard uint64) {
 	for again := true; again && ctx.Err() == nil; {
 		err := rc.once(ctx, shard)
@@ -221,12 +225,12 @@ func (rc *Reconciler) work(ctx context.Context, shard uint64) {
 	}
 }
 
-// retryFirst is the pause before a shard is visited again whose round failed for what passes by itself; it doubles up to the
-// interval. A new leader, for one, refuses reads until it has committed something: without this its members would be added
-// only at the next interval, and until then a queue of two full replicas survives no crash.
+// retryFirst is the first backoff after a transient failure. It doubles up to the ReconcileInterval. For example, a new
+// leader refuses reads until it has committed an entry. Without a quick retry, its witness would be added only at the
+// next interval, and until then the queue would survive no crash.
 const retryFirst = 50 * time.Millisecond
 
-// retrySoonLocked has a shard visited again after a pause.
+// retrySoonLocked queues a shard again after its backoff.
 func (rc *Reconciler) retrySoonLocked(ctx context.Context, shard uint64, it *item) {
 	wait := rc.ReconcileInterval
 	if d := retryFirst << min(it.failures, 10); d < wait {
@@ -246,7 +250,7 @@ func (rc *Reconciler) retrySoonLocked(ctx context.Context, shard uint64, it *ite
 	})
 }
 
-// once reconciles a shard as the catalog has it now.
+// once makes one attempt to reconcile a shard with the present catalog.
 func (rc *Reconciler) once(ctx context.Context, shard uint64) error {
 	p, ok := rc.roster.Placement(shard)
 	if !ok {
@@ -257,7 +261,7 @@ func (rc *Reconciler) once(ctx context.Context, shard uint64) error {
 	return rc.ReconcileShard(ctx, p)
 }
 
-// finish takes up what a round said, and returns whether there must be another one.
+// finish records the outcome of an attempt, and reports whether another attempt must follow at once.
 func (rc *Reconciler) finish(ctx context.Context, shard uint64, err error) (again bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -279,10 +283,10 @@ func (rc *Reconciler) finish(ctx context.Context, shard uint64, err error) (agai
 	return again
 }
 
-// warnAfter is how long something that passes, like an election, may last before it is a warning.
+// warnAfter is how long a transient failure, such as an election, may last before it is logged as a warning.
 const warnAfter = 10 * time.Second
 
-// logOutcome logs what a round said of a shard: once, and what may pass by itself only when it does not.
+// logOutcome logs a shard's failure once, and later its end. A transient failure is logged only after warnAfter.
 func (rc *Reconciler) logOutcome(shard uint64, it *item, err error) {
 	if err == nil {
 		if it.logged {

@@ -18,8 +18,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// ReconcileShard brings this host's replica of a shard in line with the catalog. The leader also does so for the
-// shard's membership and options.
+// ReconcileShard starts or removes this host's replica of a shard, as the catalog says. On the leader, it also brings
+// the shard's membership and options in line. Only Run and tests call it.
 func (rc *Reconciler) ReconcileShard(ctx context.Context, p catalog.Placement) error {
 	r, ok := p.OnHost(rc.HostID)
 	if !ok {
@@ -47,7 +47,8 @@ func (rc *Reconciler) ReconcileShard(ctx context.Context, p catalog.Placement) e
 	case r.Birth == catalog.BirthWitness:
 		return nil
 	case leader != r.ID && rc.engine.AnnouncedLeader(p.Shard) == r.ID:
-		return engine.NoLeader(p.Shard, nil) // the engine tells of an election before its replica knows of it
+		// The engine has announced this replica as the leader, but the replica does not act as one yet. Try again soon.
+		return engine.NoLeader(p.Shard, nil)
 	case leader != r.ID:
 		return nil
 	}
@@ -58,7 +59,7 @@ func (rc *Reconciler) ReconcileShard(ctx context.Context, p catalog.Placement) e
 	return err
 }
 
-// settled says whether reconcileShard would certainly find nothing to do. It asks no other host.
+// settled reports whether ReconcileShard would certainly find nothing to do. It asks no other host.
 func (rc *Reconciler) settled(p catalog.Placement) bool {
 	v := rc.roster.Catalog()
 	r, here := p.OnHost(rc.HostID)
@@ -87,12 +88,13 @@ func (rc *Reconciler) settled(p catalog.Placement) bool {
 	return rc.hasOptions(v, p.Shard)
 }
 
-// staysCold says whether a replica that does not run is left to its next use.
+// staysCold reports whether a replica that does not run may stay stopped until its next use.
 func (rc *Reconciler) staysCold(p catalog.Placement, r catalog.Replica) bool {
 	return len(rc.standings.Of(p.Shard)) == 0 && rc.scheduler.LeavesCold(p, r)
 }
 
-// StartReplica starts a replica if it may run. Only the waker calls it, so no two claims of a replica race.
+// StartReplica starts a replica if it may run. Only the coldstart.Waker calls it, one start of a shard at a time, so
+// two claims of a replica never race.
 func (rc *Reconciler) StartReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	if err := rc.checkOwnership(datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}); err != nil {
 		return err
@@ -106,8 +108,9 @@ func (rc *Reconciler) StartReplica(ctx context.Context, p catalog.Placement, r c
 	return rc.runner.Start(p, r)
 }
 
-// admitReplica decides whether a replica that does not run here may be started. The first start needs a claim, which
-// the catalog grants only once. Every later start needs the replica's data.
+// admitReplica returns nil if a replica may be started. The first start needs a claim, which the catalog grants only
+// once. Every later start needs the replica's data. Together, these rules keep a replica from voting again after it has
+// lost its log.
 func (rc *Reconciler) admitReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
 	rec := rc.journal.Get(key)
@@ -131,7 +134,8 @@ func (rc *Reconciler) admitReplica(ctx context.Context, p catalog.Placement, r c
 	return rc.claim(ctx, key, rec)
 }
 
-// claim asks the catalog for the first start of a replica. The members of a catalog that is being formed claim later.
+// claim asks the catalog to grant the first start of a replica. The random nonce makes a repeated claim safe. The
+// replicas of a catalog that is being formed start without a claim, and use claimLate.
 func (rc *Reconciler) claim(ctx context.Context, key datadir.ReplicaKey, rec datadir.ReplicaRecord) error {
 	nonce := rec.Nonce
 	if nonce == 0 {
@@ -159,7 +163,7 @@ func (rc *Reconciler) sendClaim(ctx context.Context, key datadir.ReplicaKey, non
 	return r.Err()
 }
 
-// claimLate claims the start of a catalog's member that started before there was a catalog.
+// claimLate claims the start of a catalog's replica that had to start before the catalog existed.
 func (rc *Reconciler) claimLate(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
 	if r.State != catalog.ReplicaPlanned || rc.roster.FleetName() == "" || rc.roster.Catalog().Version() == 0 {
@@ -169,7 +173,8 @@ func (rc *Reconciler) claimLate(ctx context.Context, p catalog.Placement, r cata
 	return rc.sendClaim(ctx, key, rec.Nonce)
 }
 
-// reportLost records and reports that a replica cannot be started any more. It returns errLost once that is done.
+// reportLost records in the journal and in the catalog that a replica cannot be started any more. It returns ErrLost
+// once both are done.
 func (rc *Reconciler) reportLost(ctx context.Context, key datadir.ReplicaKey) error {
 	if !rc.journal.Get(key).Lost {
 		if err := rc.journal.Record(key, datadir.StepLost, 0); err != nil {
@@ -236,8 +241,8 @@ func (rc *Reconciler) removeHere(
 	return rc.journal.Record(key, datadir.StepRemoved, 0)
 }
 
-// addMembers tells the catalog of the witnesses that a new shard which this host leads was placed with. It first adds
-// a witness that was not in the first log.
+// addMembers reports to the catalog that the witnesses of a new shard are members. This host leads the shard. A witness
+// that was not in the first log is added to Raft first.
 func (rc *Reconciler) addMembers(ctx context.Context, p catalog.Placement) error {
 	var errs []error
 	m, _ := rc.roster.Catalog().Move(p.Shard)
@@ -265,15 +270,17 @@ func (rc *Reconciler) addWitness(ctx context.Context, shard uint64, r catalog.Re
 			zap.Uint64("replica", uint64(r.ID)), zap.Uint64("on", r.HostID))
 	}
 	if rc.roster.Catalog().Version() == 0 {
-		return nil // the catalog is being formed: the next round reports it
+		return nil // The catalog is being formed, and the next round reports the witness.
 	}
-	// A creation waits for this report, and the leader's host may be lost right after it.
+	// The creation of a queue waits for this report, and the leader's host may be lost right after it. So the other
+	// full replica must be able to lead first.
 	rc.tracker.AwaitInSync(ctx, shard)
 	_, err = rc.catalog.Change(ctx, &catalog.ReplicaReport{Shard: shard, Replica: r.ID, Kind: catalog.ReportMember})
 	return err
 }
 
-// hasOptions says whether this host's replica has the options that v has for its shard. It is true without a replica.
+// hasOptions reports whether this host's replica has the options that v has for its shard. It is true without a
+// replica.
 func (rc *Reconciler) hasOptions(v *catalog.View, shard uint64) bool {
 	want, ok := v.OptionsOf(shard)
 	reader, has := rc.engine.Reader(shard)
@@ -285,14 +292,15 @@ func (rc *Reconciler) hasOptions(v *catalog.View, shard uint64) bool {
 	return want == stored && stored.Version > 0
 }
 
-// applyOptions brings a shard that this host leads to the options that the catalog has for its queue.
+// applyOptions proposes the queue's options from the catalog to a shard that this host leads, if the shard has other
+// options.
 func (rc *Reconciler) applyOptions(ctx context.Context, p catalog.Placement) error {
 	reader, has := rc.engine.Reader(p.Shard)
 	if !has || rc.standings.Withheld(p.Shard, rc.HostID) || rc.hasOptions(rc.roster.Catalog(), p.Shard) {
 		return nil
 	}
 	stored := reader.Meta().Options
-	// This host's view may be older than what the shard has: only the catalog itself may change it.
+	// This host's cached catalog may be older than the shard's options, so only a linearizable read may change them.
 	v, err := rc.catalog.Read(ctx)
 	if err != nil {
 		return err

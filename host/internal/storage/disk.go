@@ -20,20 +20,22 @@ import (
 )
 
 const (
-	// The largest reserves of a full host and of a witness host.
+	// The reserve is a file that the host deletes to be able to start on a full disk. These are its largest sizes on a
+	// full host and on a witness host.
 	FullReserveBytes    = 128 << 20
 	witnessReserveBytes = 16 << 20
-	// On a disk with roomyBytes free, the reserve is made after reserveDelay: a short-lived host needs none.
+	// On a disk with roomyBytes free, the reserve is created only after reserveDelay, because a short-lived host needs
+	// none.
 	roomyBytes   = 4 << 30
 	reserveDelay = time.Minute
 )
 
-// Disk is the file system of the data directory: its room, its reserve, and whether it is nearly full.
+// Disk is the file system of the data directory: its free space, its reserve file, and whether it is nearly full.
 type Disk struct {
 	*env.Env
 	*diskspace.Disk
 	opts Options
-	low  atomic.Bool // as the log has last found
+	low  atomic.Bool // the result of the Raft log's last check of the free space
 }
 
 func newDisk(e *env.Env, o Options) *Disk {
@@ -42,10 +44,10 @@ func newDisk(e *env.Env, o Options) *Disk {
 	return d
 }
 
-// IsLow says whether the disk is nearly full.
+// IsLow reports whether the disk is nearly full.
 func (d *Disk) IsLow() bool { return d.low.Load() }
 
-// Usage describes the file system of the data directory.
+// Usage returns the size and the free space of the data directory's file system.
 func (d *Disk) Usage() (diskspace.Usage, error) {
 	if d.opts.DiskUsage != nil {
 		return d.opts.DiskUsage()
@@ -61,7 +63,8 @@ func (d *Disk) reserve() diskspace.Reserve {
 	return r
 }
 
-// maxUnflushedBytes bounds what the store writes again after a crash to half of the reserve; 0 is the store's default.
+// maxUnflushedBytes returns the limit on the store's unflushed data, which the store must write again after a crash.
+// The limit is half of the reserve, so that a start on a full disk has room. 0 means the store's default.
 func (d *Disk) maxUnflushedBytes() int64 {
 	u, err := d.Usage()
 	if err != nil || u.Total == 0 {
@@ -70,11 +73,12 @@ func (d *Disk) maxUnflushedBytes() int64 {
 	return max(int64(d.reserve().Size(u)/2), 1<<20)
 }
 
-// makeRoomToStart frees the reserve and the parts of whole states if the disk is full. It needs the directory's lock.
+// makeRoomToStart deletes the reserve and all partly received snapshots if the disk is full. The caller must hold the
+// directory's lock.
 func (d *Disk) makeRoomToStart() error {
 	u, err := d.Usage()
 	if err != nil || !d.reserve().Needed(u) {
-		return nil // if the free space is unknown, the start's own writes will tell
+		return nil // If the free space is unknown, the start's own writes will show a full disk.
 	}
 	freed, err := d.reserve().Free()
 	if freed {
@@ -84,7 +88,7 @@ func (d *Disk) makeRoomToStart() error {
 	return errors.Join(err, d.SnapshotFiles().RemoveAllParts())
 }
 
-// KeepReserve makes the reserve as soon as the disk has room for it.
+// KeepReserve creates the reserve file as soon as the disk has room for it, and then returns.
 func (d *Disk) KeepReserve(ctx context.Context) {
 	var warning task.Occasionally
 	for ; ctx.Err() == nil && !d.opts.NoReserve; task.Pause(ctx, time.Second) {
@@ -102,7 +106,8 @@ func (d *Disk) KeepReserve(ctx context.Context) {
 	}
 }
 
-// ExplainFullDisk adds the remedy to the error of a start that found no room.
+// ExplainFullDisk adds the remedy to the error of a start that has failed on a full disk. Other errors stay as they
+// are.
 func ExplainFullDisk(err error, dir string) error {
 	if !datadir.SaysDiskFull(err) {
 		return err
@@ -119,7 +124,8 @@ func lackOfInodes(u diskspace.Usage) string {
 		"data directory", u.FreeInodes, u.Inodes)
 }
 
-// CheckInodes returns an error if a new replica must wait. The engine panics if it cannot make a replica's directory.
+// CheckInodes returns an error if too few inodes are left for a new replica. Dragonboat panics if it cannot create a
+// replica's directory.
 func (d *Disk) CheckInodes() error {
 	if u, _ := d.Usage(); u.LacksInodes() {
 		return errors.New(lackOfInodes(u))
@@ -127,11 +133,12 @@ func (d *Disk) CheckInodes() error {
 	return nil
 }
 
+// SnapshotFiles returns the directory in which dragonboat keeps the snapshots that it receives.
 func (d *Disk) SnapshotFiles() datadir.SnapshotFiles {
 	return datadir.SnapshotFiles(filepath.Join(d.DataDir, datadir.RaftDir))
 }
 
-// onSpace is called by the log when the free space crosses the line.
+// onSpace is called by the Raft log when the free space falls below LowSpaceBytes, or rises above it again.
 func (d *Disk) onSpace(r wal.SpaceReport) {
 	if was := d.low.Swap(r.Low); was != r.Low {
 		text := "the disk has room again"
@@ -142,7 +149,7 @@ func (d *Disk) onSpace(r wal.SpaceReport) {
 	}
 }
 
-// LogBound returns the bound for the present size of the disk, which may have grown since the start.
+// LogBound returns the Raft log's size limit for the present size of the disk, which may have grown since the start.
 func (d *Disk) LogBound() LogBound {
 	u, _ := d.Usage() // the size is 0 after an error
 	return NewLogBound(d.opts.MaxLogBytes, u.Total)

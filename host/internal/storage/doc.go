@@ -6,4 +6,6 @@
 // older copy is refused ([Lineage]).
 //
 // Package datadir has the formats of the files. This package starts no replica.
+//
+// host/internal/bootstrap/DESIGN.md has the rules and their reasons.
 package storage

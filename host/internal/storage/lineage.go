@@ -22,22 +22,26 @@ import (
 	"github.com/tierq/tierq/wal"
 )
 
-// A host whose data directory is an older copy refuses to run (host/internal/bootstrap/DESIGN.md#outdated-directories). The host gives up no
-// replica by itself, because the newer directory may still exist, and may hold the only copy of some messages.
+// A host refuses to run if its data directory is an older copy, such as a restored disk image, because it may have
+// forgotten votes. The host gives up no replica by itself: the newer directory may still exist, and may hold the only
+// copy of some messages.
 
 const (
-	// lineageInterval is how often the points of the other hosts are saved while they move.
+	// lineageInterval is how often the last known positions of the other hosts' logs are saved, while they change.
 	lineageInterval = 5 * time.Second
 )
 
-// Lineage implements peer.Lineage.
+// Lineage detects that this data directory is an older copy. Each host remembers how far every other host's Raft log
+// has got, and tells that host. A log that is behind what others have seen of it is outdated. Lineage implements
+// peer.Lineage.
 type Lineage struct {
 	*env.Env
 	*lineage.Store
 	Gate *lineage.StartGate
 }
 
-// Answered judges first, so that the door opens only behind a verdict.
+// Answered takes what another host has seen of this directory. It compares before it opens the start gate, so that no
+// Raft message of that host reaches an outdated directory.
 func (l *Lineage) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
 	l.Compare(hostID, seen)
 	l.Gate.Compared(hostID, asked)
@@ -67,9 +71,10 @@ func outdatedError(e *env.Env, why string) error {
 		"or have the replicas rebuilt by RB-18 of the runbook", e.DataDir, e.HostID, why, e.HostID)
 }
 
-// beginRun judges the directory by the hellos of the start, and records the run. No replica may start before.
+// beginRun returns an error if the other hosts' first answers show that the directory is outdated. Otherwise it records
+// the start of this process. No replica may start before it has succeeded.
 func (l *Lineage) beginRun(log *wal.Log) error {
-	if log == nil { // The logs for comparison do not number their writes.
+	if log == nil { // Dragonboat's own logs do not number their writes.
 		return nil
 	}
 	why, err := l.Begin(log.LastBatch, time.Now())
@@ -79,7 +84,7 @@ func (l *Lineage) beginRun(log *wal.Log) error {
 	return err
 }
 
-// Run saves the lineage until ctx ends. Close saves it once more.
+// Run saves the lineage until ctx ends, or the directory is found outdated. Storage.Close saves it once more.
 func (l *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.Peers) {
 	var warning task.Occasionally
 	ticker := time.NewTicker(lineageInterval)
@@ -102,14 +107,16 @@ func (l *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.P
 	}
 }
 
-// close does not fail a stop: a lost point only means that an older copy may go unnoticed here.
+// close saves the lineage, and only logs an error. A lost position merely means that this host may not notice an older
+// copy of another host's directory.
 func (l *Lineage) close() {
 	if err := l.Save(); err != nil {
 		l.Log.Warn("the lineage is not saved", zap.Error(err))
 	}
 }
 
-// TellRefusal lets the other hosts show an operator why this host is silent, if err is a refusal.
+// TellRefusal sends err to the other hosts if it is HOST_REFUSED, so that they can show an operator why this host is
+// silent. peers may be nil.
 func TellRefusal(peers *peer.Peers, err error) {
 	if e := code.Of(err); e != nil && e.Code == code.HostRefused && peers != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), fleetview.HelloTimeout)

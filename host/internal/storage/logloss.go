@@ -26,9 +26,9 @@ import (
 	"github.com/tierq/tierq/wal"
 )
 
-// One Raft log holds the votes of all replicas of a host. If the log is damaged or gone, the host gives all of them up
-// and begins an empty log, and the fleet rebuilds them under new ids. The host refuses to run instead, and changes
-// nothing, if the other replicas of a shard could not rebuild it.
+// One Raft log holds the votes of all replicas of a host. If the log is damaged or gone, the host gives all its
+// replicas up and begins an empty log, and the fleet rebuilds them under new ids. If the other replicas of some shard
+// could not rebuild this host's, the host refuses to run instead, and changes nothing.
 
 const (
 	// keepDamagedLog is how long a damaged log is kept for a bug report, unless the disk is nearly full.
@@ -37,7 +37,8 @@ const (
 
 var errLogMissing = errors.New("it has no segment")
 
-// logRecovery decides at a start whether the host keeps its Raft log. It asks the other hosts.
+// logRecovery decides at a start whether the host can keep its Raft log, and asks the other hosts before it gives the
+// log up.
 type logRecovery struct {
 	*Storage
 	engine *engine.Engine
@@ -80,7 +81,8 @@ func (r *logRecovery) open(hooks engine.Hooks) error {
 	return r.Lineage.beginRun(r.engine.RaftLog())
 }
 
-// checkLog finds what opening the log does not: that there is none, or that a record in an older segment is damaged.
+// checkLog finds two faults that opening the log would miss: that the log is gone, and that a record in an older
+// segment is damaged. It reads all segments only if the last process has met damage.
 func (s *Storage) checkLog() error {
 	found, err := wal.Exists(s.logDir())
 	if err != nil {
@@ -102,8 +104,8 @@ func (s *Storage) checkLog() error {
 	}
 }
 
-// suspectLog ends a host whose running log has met damage, unless the engine's panic is faster. The error is no
-// refusal, so a supervisor starts the host again.
+// suspectLog stops a host whose running log has met damage, unless dragonboat's panic is faster. It leaves a file that
+// makes the next start verify the whole log. The error is not HOST_REFUSED, so a supervisor starts the host again.
 func (s *Storage) suspectLog(damage error) {
 	s.suspectOnce.Do(func() {
 		err := datadir.ReplaceFile(filepath.Join(s.DataDir, datadir.SuspectFile), nil)
@@ -112,13 +114,14 @@ func (s *Storage) suspectLog(damage error) {
 	})
 }
 
-// giveUpLog makes way for an empty log. The losses are durable first, so a crash at any step starts no replica empty.
+// giveUpLog records all replicas as lost, and moves the log aside. The losses are durable first, so that after a crash
+// at any step no replica starts with an empty log.
 func (r *logRecovery) giveUpLog(cause error) error {
 	used := len(r.Journal.Begun()) > 0
 	if err := r.mayGiveUpLog(cause, used); err != nil {
 		return err
 	}
-	if used { // An empty log outdates every other process of this host.
+	if used { // Any other process that runs as this host would be outdated by the empty log, so none may be running.
 		if err := r.joiner.AwaitAlone(r.Tasks.Context()); err != nil {
 			return err
 		}
@@ -137,7 +140,8 @@ func (r *logRecovery) giveUpLog(cause error) error {
 	return err
 }
 
-// mayGiveUpLog returns the refusal with which the host leaves its log as it is.
+// mayGiveUpLog returns nil if the log may be given up. Otherwise it returns the error with which the start fails, and
+// the log stays as it is.
 func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
 	refuse := func(format string, args ...any) error {
 		return code.New(code.HostRefused, "the Raft log in %s is not usable (%v), and %s", r.logDir(), cause,
@@ -148,12 +152,13 @@ func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
 			return refuse("may be sound: put this host's own log there, or start the version that wrote it")
 		}
 	}
-	// Without a store, or on a witness, nothing is left that a refusal could save.
+	// If the store is empty or the host is a witness, a refusal could save no messages.
 	hasStore, err := r.hasStates()
 	if err != nil {
 		return err
 	}
-	// An outdated store may hold shards that have left this host, whose next replica here would find that state.
+	// An outdated store may hold the state of a shard that has left this host. A later replica of that shard would
+	// start on that state.
 	if why := r.Lineage.OutdatedWithoutLog(); why != "" && hasStore {
 		return outdatedError(r.Env, why+"; its folder "+datadir.StoreDir+" is still there")
 	}
@@ -161,16 +166,17 @@ func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
 		return refuse("no other hosts can rebuild shard %d: put the log back if it was moved; otherwise save the "+
 			"messages by RB-19 of the runbook", shard)
 	}
-	if shard, ok := r.unbacked(); ok && hasStore { // no refusal: a later start may succeed
-		return fmt.Errorf("the Raft log in %s is not usable (%v), and may have the only copy of new messages, because no "+
-			"other full host of shard %d answers: start that host, or see RB-19 of the runbook", r.logDir(), cause,
-			shard)
+	// This error is not HOST_REFUSED, because a later start may succeed.
+	if shard, ok := r.unbacked(); ok && hasStore {
+		return fmt.Errorf("the Raft log in %s is not usable (%v), and may have the only copy of new messages, "+
+			"because no other full host of shard %d answers: start that host, or see RB-19 of the runbook",
+			r.logDir(), cause, shard)
 	}
 	return nil
 }
 
 // mayGiveUpStore refuses a start without a store while a partition needs this host's replica, because the folder may
-// only be moved or not mounted. The operator of a fleet gives the replicas up by moving the log away too.
+// only be moved or not mounted. In a fleet, an operator can overrule that by moving the log away too.
 func (s *Storage) mayGiveUpStore(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -221,17 +227,17 @@ func (s *Storage) hasStates() (bool, error) {
 	return len(shards) > 0, err
 }
 
-// irreplaceable returns a shard that could not go on without this host's replica, as the catalog was last seen.
+// irreplaceable returns a shard that could not go on without this host's replica, according to the cached catalog.
 func (s *Storage) irreplaceable() (shard uint64, found bool) {
 	for _, key := range s.Journal.Begun() {
 		if p, ok := s.Cache.Placement(key.Shard); ok && !p.Deleted && needs(p, queue.ReplicaID(key.Replica)) {
-			shard, found = max(shard, key.Shard), true // a queue's shard rather than the catalog
+			shard, found = max(shard, key.Shard), true // The error names a queue's shard rather than the catalog.
 		}
 	}
 	return shard, found
 }
 
-// needs says whether the other replicas of a shard lack a majority or a full voter.
+// needs reports whether a shard would lack a majority or a full voter without the given replica.
 func needs(p catalog.Placement, id queue.ReplicaID) bool {
 	if own, ok := p.Replica(id); !ok || own.State.Gone() {
 		return false
@@ -241,10 +247,11 @@ func needs(p catalog.Placement, id queue.ReplicaID) bool {
 	return len(others) <= len(seats)/2 || !slices.ContainsFunc(others, fleetview.IsFullVoter)
 }
 
-// FreeDamagedLogs removes the logs that were set aside, in their time.
+// FreeDamagedLogs removes the logs that were moved aside, after keepDamagedLog or when the disk is nearly full. It
+// returns when none is left.
 func (s *Storage) FreeDamagedLogs(ctx context.Context) {
 	var warning task.Occasionally
-	asides, err := wal.Asides(s.logDir()) // Only a start makes more.
+	asides, err := wal.Asides(s.logDir()) // Only a start moves a log aside, so the list cannot grow.
 	for ; err == nil && len(asides) > 0 && ctx.Err() == nil; task.Pause(ctx, s.ReconcileInterval) {
 		for dir, since := range asides {
 			if time.Since(since) < keepDamagedLog && !s.Disk.IsLow() || s.awaitsRebuild() {
@@ -260,8 +267,8 @@ func (s *Storage) FreeDamagedLogs(ctx context.Context) {
 	}
 }
 
-// awaitsRebuild says whether a lost replica of this host may still be in its shard. The old log may then hold the only
-// copy of some entries.
+// awaitsRebuild reports whether a lost replica of this host may still be in its shard. The old log may then hold the
+// only copy of some entries.
 func (s *Storage) awaitsRebuild() bool {
 	return !s.status.Ready() || slices.ContainsFunc(s.Cache.OwnPlacements(), func(p catalog.Placement) bool {
 		r, _ := p.OnHost(s.HostID)

@@ -18,7 +18,7 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// The names and bounds of the quarantine directory (host/FORMAT.md#quarantine).
+// The file names and size limits of the quarantine directory (host/FORMAT.md#quarantine).
 const (
 	quarantineDirName = "quarantine"
 	markFile          = "mark.json"
@@ -80,7 +80,8 @@ func decodeMark(b []byte) (Standing, error) {
 	}, nil
 }
 
-// quarantineDir holds the marks and the evidence of a host's replicas. Safe for concurrent use.
+// quarantineDir is the folder that keeps a host's standings across restarts. Each suspect replica has a mark file with
+// its standing, and may have a file with evidence of how it differs. Safe for concurrent use.
 type quarantineDir struct {
 	path     string
 	maxBytes int64
@@ -135,7 +136,8 @@ func (d *quarantineDir) saveMark(key datadir.ReplicaKey, s Standing) error {
 	if err == nil || !s.Quarantined {
 		return err
 	}
-	if !d.mark(key).Quarantined { // An empty file fits on most full disks, and quarantines too.
+	// An empty file fits on most full disks, and quarantines the replica too, because it cannot be read.
+	if !d.mark(key).Quarantined {
 		_ = datadir.WriteSynced(filepath.Join(d.of(key), markFile), nil)
 		_ = datadir.SyncDirectory(d.of(key))
 	}
@@ -149,7 +151,7 @@ func (d *quarantineDir) writeLocked(key datadir.ReplicaKey, name string, b []byt
 	path := filepath.Join(d.of(key), name)
 	err := datadir.ReplaceFile(path, b)
 	if err != nil {
-		_ = os.Remove(path + ".next") // else the next start removes the part
+		_ = os.Remove(path + ".next") // If this fails too, the next start removes the temporary file.
 	}
 	return err
 }
@@ -174,6 +176,7 @@ func (d *quarantineDir) removeLocked(key datadir.ReplicaKey, name string) error 
 	return err
 }
 
+// storedEvidence describes one evidence file.
 type storedEvidence struct {
 	key     datadir.ReplicaKey
 	bytes   int64
@@ -191,7 +194,8 @@ func (d *quarantineDir) evidenceOf(keys []datadir.ReplicaKey) (list []storedEvid
 	return list
 }
 
-// saveEvidence replaces a replica's evidence. The oldest evidence goes first, so that the bound holds during the write.
+// saveEvidence replaces a replica's evidence. It removes the oldest evidence first, so that the folder stays within its
+// limit during the write.
 func (d *quarantineDir) saveEvidence(key datadir.ReplicaKey, data []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -35,7 +35,8 @@ type Options struct {
 	DiskUsage func() (diskspace.Usage, error)
 }
 
-// Storage is what a host keeps in its data directory, apart from the Raft engine's files.
+// Storage is what a host keeps in its data directory, apart from the Raft engine's files. The exported fields are for
+// reading only.
 type Storage struct {
 	*env.Env
 	opts     Options
@@ -45,7 +46,7 @@ type Storage struct {
 	Disk     *Disk
 	Verdicts *Verdicts
 
-	// Set by open.
+	// Open sets the fields from here to Store.
 	lock    *datadir.Lock
 	crash   *datadir.CrashFile
 	Journal *datadir.Journal
@@ -54,7 +55,7 @@ type Storage struct {
 	// StoreFaults is notified when the store meets an error in the background.
 	StoreFaults task.Signal
 
-	suspectOnce sync.Once // the log has met damage
+	suspectOnce sync.Once // lets suspectLog act only once
 }
 
 // New returns a Storage that is not open yet. It touches no file.
@@ -75,7 +76,7 @@ func (s *Storage) logDir() string { return filepath.Join(s.DataDir, datadir.LogD
 // repairGuard is the type of store.Options.GuardRepair.
 type repairGuard = func(inBlock func(shard uint64) bool, repair func() error) error
 
-// Open locks the directory, and reads it. After an error, close releases what is open.
+// Open locks the data directory, reads its files, and opens the store. After an error, the caller must call Close.
 func (s *Storage) Open(guard repairGuard) (err error) {
 	dir := s.DataDir
 	if s.lock, err = datadir.LockDir(dir); err != nil {
@@ -91,7 +92,8 @@ func (s *Storage) Open(guard repairGuard) (err error) {
 	if s.crash, panicked, err = datadir.OpenCrashFile(dir, s.Log); err != nil {
 		return err
 	}
-	// A disk that fails for a while must not cost a replica for good.
+	// A panic during a replica's start counts against that replica, unless the disk has failed. A disk that fails for a
+	// while must not cost a replica for good.
 	if s.Journal, err = datadir.OpenJournal(dir, panicked && !s.crash.DiskFailed); err != nil {
 		return err
 	}
@@ -110,7 +112,7 @@ func (s *Storage) Open(guard repairGuard) (err error) {
 	return err
 }
 
-// Close gives the lock up last.
+// Close closes whatever Open has opened, and releases the directory's lock last.
 func (s *Storage) Close() error {
 	var errs []error
 	if s.Store != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// openFullHostStore opens the store of a full host.
+// openFullHostStore opens the Pebble store with this host's options, unless a missing store must stop the host.
 func (s *Storage) openFullHostStore(dir string, guard repairGuard) (*store.Store, error) {
 	if err := s.mayGiveUpStore(dir); err != nil {
 		return nil, err
@@ -43,8 +43,8 @@ func (s *Storage) openFullHostStore(dir string, guard repairGuard) (*store.Store
 	return opened, nil
 }
 
-// openStore opens the store of a full host. A missing or wholly damaged store is made anew, and all its replicas are
-// lost. The damaged store is kept beside the new one. The losses are on disk before the new store is.
+// openStore calls open, and replaces a missing or wholly damaged store by an empty one. All replicas in that store are
+// then lost, and the journal says so before the new store exists. A damaged store is kept beside the new one.
 func (s *Storage) openStore(dir string, open func() (*store.Store, error)) (*store.Store, error) {
 	found, err := datadir.Exists(dir)
 	if err != nil {

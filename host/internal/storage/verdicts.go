@@ -15,7 +15,8 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// Verdicts are the standings of this host's own replicas, and the folder that keeps them over a restart.
+// Verdicts holds the standings of this host's own replicas, in memory and in the quarantine folder. Safe for concurrent
+// use.
 type Verdicts struct {
 	dir *quarantineDir
 
@@ -44,12 +45,14 @@ func (v *Verdicts) load(log *zap.Logger) error {
 	return nil
 }
 
+// Get returns a replica's standing, which is zero for a sound replica.
 func (v *Verdicts) Get(key datadir.ReplicaKey) Standing {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.own[key]
 }
 
+// Set changes a replica's standing in memory. SaveMark or RemoveMark makes the change durable.
 func (v *Verdicts) Set(key datadir.ReplicaKey, s Standing) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -60,29 +63,31 @@ func (v *Verdicts) Set(key datadir.ReplicaKey, s Standing) {
 	}
 }
 
+// LogQuarantine logs that a replica is quarantined, and why.
 func LogQuarantine(log *zap.Logger, key datadir.ReplicaKey, s Standing) {
 	log.Error("a replica is quarantined, and serves nothing until it is healed", event.Is("replica-quarantined"),
 		zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Uint64("index", s.Index),
 		zap.String("reason", s.Reason))
 }
 
-// Standing is the verdict on one full replica (host/internal/quarantine/DESIGN.md). The zero value is a sound replica.
+// Standing says whether a full replica may be trusted. The zero value is a sound replica.
 type Standing struct {
-	// Quarantined says that the replica is wrong, and Heal that the replica is healed unasked.
+	// Quarantined says that the replica's state is wrong. Heal says that it is repaired without an operator's order.
 	Quarantined, Heal bool
 	// Disputed says that the replica differs from another replica, and that nobody knows which is right.
 	Disputed bool
-	// Unproven says that the replica has fetched its state or has keys in a repaired block, and that no round has
-	// agreed since.
+	// Unproven says that the replica has fetched its state, or has keys in a repaired block, and that no comparison
+	// with the other replicas has confirmed the state since.
 	Unproven bool
-	// Serving is the side of the dispute that is to serve.
+	// Serving is the replica that serves the shard during a dispute.
 	Serving queue.ReplicaID
-	// Index is the log index of the verdict, or of the fetched state.
+	// Index is the log index at which the difference was found, or of the fetched state.
 	Index uint64
 	// Reason explains a quarantine in one printable line of at most 512 bytes.
 	Reason string
 }
 
+// CleanReason turns any text into one printable line of at most 512 bytes.
 func CleanReason(reason string) string {
 	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")
 	return strings.Map(func(r rune) rune {

@@ -7,7 +7,9 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// AwaitCopies implements RaftHost.AwaitCopies.
+// AwaitCopies waits until two full replicas have a committed entry on disk, and returns 2. It returns 1 as soon as no
+// other full replica is in sync, or when ctx ends. This host must lead the shard. In a shard without a witness or a
+// quarantine, the commit itself proves two copies.
 func (t *Tracker) AwaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
 	p, ok := t.roster.Placement(shard)
 	if ok && !t.countsByReports(p) && !t.standings.Of(shard).AnyQuarantined() {
@@ -17,7 +19,8 @@ func (t *Tracker) AwaitCopies(ctx context.Context, shard uint64, index queue.Ind
 	return t.Await(ctx, shard, term, uint64(index), false)
 }
 
-// InSync is inSync with this host's replica.
+// InSync returns how many full replicas of a shard that this host leads are in sync, this host's included. Quarantined
+// replicas do not count. It returns 2 for a shard in which every commit proves two copies.
 func (t *Tracker) InSync(shard uint64) int {
 	p, ok := t.roster.Placement(shard)
 	if !ok {
@@ -34,6 +37,7 @@ func (t *Tracker) InSync(shard uint64) int {
 	return 1 + t.FollowersInSync(shard)
 }
 
+// AwaitInSync is InSync, but waits up to a second for the first reports of a new shard's other full replicas.
 func (t *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
 	if n := t.InSync(shard); n > 1 {
 		return n
@@ -57,8 +61,8 @@ func (t *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
 	}
 }
 
-// Await is AwaitCopies for an entry that a leader of a term sent. With all it waits until no full replica is in sync
-// that lacks the entry.
+// Await is AwaitCopies for an entry of a given term, which need not be committed yet. With all, it waits until every
+// full follower either has the entry or is out of sync.
 func (t *Tracker) Await(ctx context.Context, shard, term, index uint64, all bool) int {
 	began := time.Now()
 	var timer *time.Timer

@@ -9,11 +9,12 @@ import (
 )
 
 // A shard with a witness may commit an entry that only one disk has, so its leader counts the copies by the followers'
-// reports. In a shard of full replicas every quorum holds two. A shard may get its witness late: the followers then
-// begin to report when the witness is planned, and the leader begins to count when the engine has added it.
+// reports. In a shard of full replicas, every quorum has two copies, and nobody reports. If a shard gets its witness
+// later, the followers begin to report when the witness is planned, and the leader begins to count when Raft has added
+// it.
 
-// needsReports says whether the followers of a shard must report their disks. Those of a shard that began with one
-// replica always do.
+// needsReports reports whether the followers of a shard must report their durable index. That is so if the shard has a
+// witness, or began with one replica.
 func needsReports(p catalog.Placement) bool {
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, isPlacedWitness)
 }
@@ -22,15 +23,16 @@ func isPlacedWitness(r catalog.Replica) bool {
 	return r.Birth == catalog.BirthWitness && r.State <= catalog.ReplicaLost
 }
 
-// countsByReports says whether a shard's commits may leave the bodies on one disk. A replica that the engine knows and
-// this host's catalog does not know yet may be a witness.
+// countsByReports reports whether a commit of the shard may leave the bodies on one disk. If the engine knows a replica
+// that this host's catalog does not know yet, that replica is assumed to be a witness.
 func (t *Tracker) countsByReports(p catalog.Placement) bool {
 	met := func(id queue.ReplicaID) bool {
 		_, ok := t.engine.HostOf(p.Shard, id)
 		return ok
 	}
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
-		return isPlacedWitness(r) && (r.Member || r.ID <= 3 || met(r.ID)) // A first witness is the third replica.
+		// The witness that a shard was created with is its third replica.
+		return isPlacedWitness(r) && (r.Member || r.ID <= 3 || met(r.ID))
 	}) || met(queue.ReplicaID(len(p.Replicas)+1))
 }
 
@@ -42,8 +44,8 @@ func (t *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
 	return nil
 }
 
-// StartReports lets a running replica report its disk, once its shard is to get a witness. The replica goes on until it
-// stops, because a leader with an older catalog may still count.
+// StartReports makes a running replica report its durable index, once its shard is to get a witness. The replica then
+// reports until it stops, because a leader with an older catalog may still count.
 func (t *Tracker) StartReports(p catalog.Placement) {
 	if run := t.lackingReports(p); run != nil {
 		reporting.Of(run).hasWitness.Store(true)
@@ -51,12 +53,13 @@ func (t *Tracker) StartReports(p catalog.Placement) {
 	}
 }
 
-// CountCopies makes the leader count only sound replicas as data copies.
+// CountCopies starts or ends the reports of a shard without a witness, when one of its replicas enters or leaves
+// quarantine. A quarantined replica still votes but is no copy, so a commit no longer proves two copies.
 func (t *Tracker) CountCopies(run *engine.Replica) {
 	r, all := reporting.Of(run), t.standings.Of(run.Shard)
 	if counting := all.AnyQuarantined(); r.counting.Swap(counting) != counting && !r.hasWitness.Load() {
 		if counting {
-			t.Expect(run.Shard, len(t.standings.SoundReplicas(run.Shard))-1) // first reports are on the way
+			t.Expect(run.Shard, len(t.standings.SoundReplicas(run.Shard))-1) // The first reports are on their way.
 			t.ReportOwn(run)
 		} else {
 			t.Forget(run.Shard)

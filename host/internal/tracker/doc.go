@@ -7,4 +7,6 @@
 // into an in-sync set, like Kafka's ISR. Publishes wait for it, and so do the entries that go to the witness.
 //
 // The package sends no Raft message of its own. A Tracker is safe for concurrent use.
+//
+// DESIGN.md has the rules and their reasons.
 package tracker

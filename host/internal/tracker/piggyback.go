@@ -11,16 +11,20 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// A leader with a witness answers a publish when another full replica has it on disk (G1). The same replica's answer to Raft, which
-// commits the entry, is sent when it is on disk. So that answer carries a mark, and what the replica has applied, and the
-// leader need not wait for a report by the peer API, which takes longer and costs both hosts more. The reports go on, less often:
-// they say who is connected, and what no answer says.
+// piggybackTag marks a Raft message that carries a copy report; host/FORMAT.md calls it a mark.
 //
-// The mark stands in fields of a message that the engine does not use in messages of its type: HintHigh, and Commit for the applied
-// index. A replica reports at once until the leader's own marks show that the leader reads marks.
+// A leader with a witness acknowledges a publish when another full replica has it on disk (G1). That replica also sends
+// its ReplicateResp when the entry is on disk. So the response carries the tag and the applied index, and the leader
+// need not wait for a report by the peer API, which takes longer and costs both hosts more. Those reports go on less
+// often: they show who is connected, and cover what no response says.
+//
+// The tag is in HintHigh, and the applied index in Commit. Dragonboat uses neither field in these messages. A leader
+// tags its Replicate messages to show that it reads the piggyback. Until a follower has seen that, it sends each report
+// by the peer API at once.
 const piggybackTag = 0x7188_0001
 
-// Messages takes up what the messages that arrive say beside Raft's part.
+// Messages wraps the handler of arriving messages. It reads the piggybacked reports, and removes them from the
+// messages.
 func (t *Tracker) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		for i := range batch.Requests {
@@ -39,12 +43,13 @@ func (t *Tracker) readPiggyback(m *raftpb.Message) {
 	}
 	run, marked := run, m.HintHigh == piggybackTag
 	switch {
-	case uint64(run.ID) != m.To: // the engine drops it
+	case uint64(run.ID) != m.To: // The engine drops a message for another replica.
 	case m.Type == raftpb.Replicate && marked:
 		m.HintHigh = 0
 		reporting.Of(run).piggybackLeader.Store(m.From)
 	case m.Type == raftpb.Replicate:
-		reporting.Of(run).piggybackLeader.CompareAndSwap(m.From, 0) // a version that does not know marks leads now
+		// The leader is an older host, which does not read the piggyback.
+		reporting.Of(run).piggybackLeader.CompareAndSwap(m.From, 0)
 	case marked && !m.Reject:
 		r := peer.CopyReport{Shard: m.ShardID, Replica: m.From, Durable: m.LogIndex, Term: m.Term, Applied: m.Commit}
 		m.HintHigh, m.Commit = 0, 0
@@ -53,7 +58,7 @@ func (t *Tracker) readPiggyback(m *raftpb.Message) {
 	}
 }
 
-// piggybackTransport marks what this host sends.
+// piggybackTransport adds the piggyback to the messages that this host sends.
 type piggybackTransport struct {
 	raftio.ITransport
 	tracker *Tracker
@@ -73,12 +78,13 @@ func (t *piggybackTransport) GetConnection(ctx context.Context, target string) (
 	return &piggybackConn{c, t.tracker}, nil
 }
 
+// piggybackConn is one connection of a piggybackTransport.
 type piggybackConn struct {
 	raftio.IConnection
 	tracker *Tracker
 }
 
-// SendMessageBatch implements raftio.IConnection. The batch is the engine's, which is done with it when this returns.
+// SendMessageBatch implements raftio.IConnection. It changes the batch in place, which the engine does not use again.
 func (c *piggybackConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	for i := range batch.Requests {
 		c.tracker.attachPiggyback(&batch.Requests[i])
@@ -86,7 +92,7 @@ func (c *piggybackConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	return c.IConnection.SendMessageBatch(batch)
 }
 
-// attachPiggyback marks one message.
+// attachPiggyback tags a Replicate or an accepting ReplicateResp, if its shard counts copies by reports.
 func (t *Tracker) attachPiggyback(m *raftpb.Message) {
 	if m.Type != raftpb.Replicate && (m.Type != raftpb.ReplicateResp || m.Reject) {
 		return
@@ -102,18 +108,20 @@ func (t *Tracker) attachPiggyback(m *raftpb.Message) {
 		m.HintHigh = piggybackTag
 		return
 	}
-	// The engine sends this after the save. While a state that came whole is not installed, the log's word does not count.
+	// The engine sends this response after the save. The response proves no copy while a received snapshot is not
+	// installed yet, because the log then covers entries whose data are not in the store.
 	if applied := run.Applied(); applied >= run.Received() && !reporting.Of(run).noCopy.Load() {
 		m.HintHigh, m.Commit = piggybackTag, applied
 	}
 }
 
-// readsPiggyback says whether a leader learns by marks what this replica has on disk.
+// readsPiggyback reports whether a leader has shown that it reads this replica's piggybacked reports.
 func readsPiggyback(run *engine.Replica, leader queue.ReplicaID) bool {
 	return reporting.Of(run).piggybackLeader.Load() == uint64(leader)
 }
 
-// Chunks notes that a whole state comes before the engine has any of it.
+// Chunks wraps the handler of snapshot chunks. It records each snapshot before the engine has any of it, so that the
+// replica reports no copy until the snapshot is installed.
 func (t *Tracker) Chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
 		if run, ok := t.engine.Replica(chunk.ShardID); ok {

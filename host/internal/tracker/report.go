@@ -11,6 +11,7 @@ import (
 // reporting holds, in each replica, whether and how that replica reports its disk.
 var reporting = engine.NewSlot[reportState]()
 
+// reportState says whether and how one replica reports its durable index.
 type reportState struct {
 	// hasWitness is set if the shard has had a witness at any time since the replica started.
 	hasWitness atomic.Bool
@@ -22,8 +23,8 @@ type reportState struct {
 	piggybackLeader atomic.Uint64
 }
 
-// ReportOwn tells the leader's host what this host's full replica has on disk. It is called by the log's and the apply
-// goroutines and does not block.
+// ReportOwn tells the leader's host what this host's full replica has on disk. It does not block, because the
+// goroutines of the log and of the apply call it.
 func (t *Tracker) ReportOwn(run *engine.Replica) {
 	if !ReportsCopies(run) {
 		return
@@ -32,7 +33,8 @@ func (t *Tracker) ReportOwn(run *engine.Replica) {
 	t.ReportOwnTo(run, leader)
 }
 
-// ReportOwnTo is reportOwn for a leader that the engine has told of and does not know itself yet.
+// ReportOwnTo is ReportOwn for a leader that an event of the engine has just announced, and that OwnLeader may not
+// return yet.
 func (t *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
 	if !ReportsCopies(run) || leader == 0 || leader == run.ID {
 		return
@@ -57,21 +59,22 @@ func (t *Tracker) ReportsFor(hostID uint64) []peer.CopyReport {
 	return out
 }
 
-// ReportsCopies says whether a leader elsewhere needs to know of this replica's disk.
+// ReportsCopies reports whether a replica's leader needs to know the replica's durable index.
 func ReportsCopies(run *engine.Replica) bool {
 	r := reporting.Of(run)
 	return !run.Witness && (r.hasWitness.Load() || r.counting.Load())
 }
 
-// copyReport says how far the replica is. While a state that came whole is not installed yet, the log's word does not
-// count: what it covers is not on this disk.
+// copyReport returns a replica's durable and applied index. While a received snapshot is not installed yet, the durable
+// index is 0, because the log then covers entries whose data are not in the store.
 func copyReport(r *engine.Replica) peer.CopyReport {
 	if reporting.Of(r).noCopy.Load() {
 		return peer.CopyReport{Shard: r.Shard, Replica: uint64(r.ID)}
 	}
 	out := peer.CopyReport{Shard: r.Shard, Replica: uint64(r.ID), Applied: r.Applied()}
 	out.Durable, out.Term = r.LastEntry()
-	// A snapshot may end in changes of members, which the state machine does not count as applied.
+	// The applied index alone is not enough: a snapshot may end in changes of membership, which the state machine does
+	// not count as applied.
 	if max(out.Applied, r.Recovered()) < r.Received() {
 		out.Durable, out.Term = 0, 0
 	}

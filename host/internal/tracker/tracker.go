@@ -14,8 +14,7 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// CopyTimeout is how long a full replica may make no progress on an entry that waits for it before it is no more in
-// sync.
+// CopyTimeout is how long a full follower may make no progress on an awaited entry before it is out of sync.
 const CopyTimeout = 300 * time.Millisecond
 
 // Options are the parts that a Tracker uses.
@@ -31,12 +30,10 @@ func New(e *env.Env, o Options) *Tracker {
 	return &Tracker{Env: e, engine: o.Engine, peers: o.Peers, roster: o.Roster, standings: o.Standings}
 }
 
-// Tracker is what the hosts of this host's shards told about their full replicas' disks (G1). A shard of two full
-// replicas and a witness commits when the leader and the witness have an entry, so whether a second disk holds the
-// bodies must be told by the other full replica.
+// Tracker knows, for each shard that this host leads, which full followers are in sync and what they have on disk (G1).
 //
-// A report counts for index i if its term is the leader's and durable >= i: by Raft's log matching the whole prefix is
-// then the leader's. Else only if applied >= i: what is applied is committed, and on that disk.
+// A report proves index i in two cases. Either its term is the leader's and durable >= i: by Raft's log matching, the
+// follower then has the leader's whole prefix. Or applied >= i: an applied entry is committed, and on that disk.
 type Tracker struct {
 	*env.Env
 	engine    *engine.Engine
@@ -44,34 +41,37 @@ type Tracker struct {
 	roster    *fleetview.Roster
 	standings *quarantine.Table
 
-	mu          sync.Mutex
-	shards      map[uint64]*shardProgress
-	standingsOf map[uint64]quarantine.Shard // a quarantined replica is no copy, but the witness still waits for it
-	silent      map[uint64]bool             // hosts; in an idle shard no waiting entry puts their replicas out of sync
-	slow        map[uint64]bool             // hosts; only strict queues and the catalog wait for them
+	mu     sync.Mutex
+	shards map[uint64]*shardProgress
+	// standingsOf is keyed by shard. A quarantined replica is no copy, but the witness still waits for it.
+	standingsOf map[uint64]quarantine.Shard
+	// silent holds the silent hosts. Their replicas are out of sync even if no entry waits for them.
+	silent map[uint64]bool
+	slow   map[uint64]bool // the slow hosts; only strict queues and the catalog wait for them
 }
 
-// firstReportWait is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.
+// firstReportWait is how long the followers of a new shard count as able to get an entry before their first report.
 const firstReportWait = time.Second
 
+// shardProgress is what the Tracker knows of one shard.
 type shardProgress struct {
 	replicas      map[uint64]*follower // by replica id, without this host's own
-	expected      int                  // the other full replicas of a new shard
-	expectedUntil time.Time            // they are expected
-	changed       chan struct{}        // closed at the next report; nil: nobody waits for it
-	witnessTerm   uint64               // the term of told
-	witnessIndex  uint64               // the last index that a witness was sent by this host in toldTerm
+	expected      int                  // the number of full followers of a new shard
+	expectedUntil time.Time            // until when their first reports are expected
+	changed       chan struct{}        // is closed at the next report; nil if nobody waits
+	witnessTerm   uint64               // the term of witnessIndex
+	witnessIndex  uint64               // the last index that this host has sent to a witness in witnessTerm
 }
 
-// follower is one other full replica.
+// follower is the progress of one other full replica.
 type follower struct {
 	host      uint64
 	report    peer.CopyReport
-	at        time.Time // of the last progress
+	at        time.Time // when the replica last made progress
 	inSync    bool
-	rejoin    uint64    // the index that it must have to be in sync again; 0: not asked yet
+	rejoin    uint64    // the index that it must reach to be in sync again; 0 if none is set yet
 	askedAt   time.Time // when rejoin was set
-	connected bool      // its host's stream is open
+	connected bool      // its host's stream of reports is open
 }
 
 func (t *Tracker) shardLocked(shard uint64) *shardProgress {
@@ -100,7 +100,8 @@ func (s *shardProgress) waitLocked() <-chan struct{} {
 	return s.changed
 }
 
-// Expect says that a shard is new, and how many other full replicas it has.
+// Expect announces how many full followers will soon report for a shard that has just started. For firstReportWait,
+// publishes wait for them as if they were in sync.
 func (t *Tracker) Expect(shard uint64, others int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,27 +109,29 @@ func (t *Tracker) Expect(shard uint64, others int) {
 	s.expected, s.expectedUntil = others, time.Now().Add(firstReportWait)
 }
 
-// isNew says whether a shard is new here, and what to wait for.
+// isNew reports whether first reports of a shard are still expected. The channel is closed at the next report.
 func (t *Tracker) isNew(shard uint64) (bool, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s, ok := t.shards[shard]
 	if !ok {
-		return false, nil // it has stopped
+		return false, nil // The replica has stopped.
 	}
 	return time.Now().Before(s.expectedUntil), s.waitLocked()
 }
 
-// OnReports takes what another host's replicas have on disk.
+// OnReports records the reports that another host has sent by the peer API.
 func (t *Tracker) OnReports(hostID uint64, reports []peer.CopyReport) {
 	for _, r := range reports {
-		if run, ok := t.engine.Replica(r.Shard); ok { // else nothing would ever drop the report
+		// A report for a replica that does not run is ignored, because nothing would ever remove it.
+		if run, ok := t.engine.Replica(r.Shard); ok {
 			_, term := t.engine.OwnLeader(r.Shard)
 			t.OnReport(hostID, r, term, run.Applied())
 		}
 	}
 }
 
+// OnReport records one follower's report. term and leaderApplied are those of this host's replica.
 func (t *Tracker) OnReport(hostID uint64, r peer.CopyReport, term, leaderApplied uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -143,8 +146,8 @@ func (t *Tracker) OnReport(hostID uint64, r peer.CopyReport, term, leaderApplied
 	s.signalLocked()
 }
 
-// onPiggyback takes what a replica has told beside a Raft message (marks.go). It counts only while its host's stream of reports is
-// open: else nothing would tell of its end.
+// onPiggyback records a report that came with a Raft message. It counts only while the stream of reports from that host
+// is open, because the end of that stream is how a crash of the host is noticed.
 func (t *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,8 +161,9 @@ func (t *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
 	}
 }
 
-// updateLocked takes up a report. Reports come by two ways and may overtake one another: none takes back what another of its term, or of a
-// later one, has told, but for one that says that the log does not count (term 0).
+// updateLocked records a report, and decides whether the follower is in sync again. Reports come by two ways, and may
+// overtake each other. So a report never lowers what a report of the same or a later term has said. The exception is
+// term 0, which says that the follower's log does not count.
 func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
 	if was := f.report; r.Term != 0 && r.Term <= was.Term {
 		if r.Term < was.Term || r.Durable < was.Durable {
@@ -167,20 +171,22 @@ func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
 		}
 		r.Applied = max(r.Applied, was.Applied)
 	}
-	// Only a longer log is progress: a replica that takes no entries still answers, and would hold up the witness.
+	// Only a longer log counts as progress. A replica that accepts no entries still responds, and would otherwise hold
+	// up the witness.
 	now := time.Now()
 	if !f.inSync || r.Term != f.report.Term || r.Durable > f.report.Durable {
 		f.at = now
 	}
 	f.report = r
 	if !f.inSync {
-		// A replica that took long to reach its mark is behind by all that was written meanwhile. In sync, it would
-		// hold up the witness, and so every commit, until it had that too. It gets a new mark instead.
+		// A replica that took long to reach its rejoin index still lacks all that was written meanwhile. If it counted
+		// as in sync, it would hold up the witness, and so every commit, until it had that too. It gets a new rejoin
+		// index instead.
 		slow := r.Applied >= f.rejoin && now.Sub(f.askedAt) > CopyTimeout && !covers(r, term, leaderApplied)
 		if f.rejoin == 0 || slow {
 			f.rejoin, f.askedAt = max(leaderApplied, 1), now
 		}
-		// The catalog, which is in memory, reports no applied index.
+		// The catalog's state is in memory and has no applied index, so its durable index counts.
 		if f.inSync = r.Applied >= f.rejoin || r.Shard == catalog.ShardID && covers(r, term, f.rejoin); f.inSync {
 			f.rejoin = 0
 		}
@@ -195,17 +201,17 @@ func (t *Tracker) OnDisconnect(hostID uint64) {
 		for _, st := range s.replicas {
 			if st.host == hostID {
 				if st.connected && time.Now().Before(s.expectedUntil) {
-					s.expected-- // it is known to be away
+					s.expected-- // The replica is known to be away.
 				}
 				st.inSync, st.connected, st.rejoin = false, false, 0
-				st.report = peer.CopyReport{} // another process may come back, with another disk
+				st.report = peer.CopyReport{} // The host may come back with another disk.
 			}
 		}
 		s.signalLocked()
 	}
 }
 
-// Forget drops what is known of a shard; its replica on this host has stopped.
+// Forget drops all that is known of a shard, for example because its replica on this host has stopped.
 func (t *Tracker) Forget(shard uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -215,7 +221,7 @@ func (t *Tracker) Forget(shard uint64) {
 	}
 }
 
-// DropReplica forgets what a replica that is out of its shard reported.
+// DropReplica forgets the reports of a replica that has left its shard.
 func (t *Tracker) DropReplica(shard, replica uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -225,21 +231,21 @@ func (t *Tracker) DropReplica(shard, replica uint64) {
 	}
 }
 
-// SetStandings takes the standings of all shards.
+// SetStandings replaces the standings of all shards. A quarantined replica does not count as a copy.
 func (t *Tracker) SetStandings(table map[uint64]quarantine.Shard) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.standingsOf = table
 }
 
-// SetSilentHosts takes the hosts that were heard once, and that are silent now or cut off from Raft.
+// SetSilentHosts replaces the set of hosts that were heard once, and are now silent or cut off from Raft.
 func (t *Tracker) SetSilentHosts(hosts map[uint64]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.silent = hosts
 }
 
-// SetSlowHosts takes the hosts that are slow.
+// SetSlowHosts replaces the set of hosts that the health monitor finds slow.
 func (t *Tracker) SetSlowHosts(hosts map[uint64]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -264,13 +270,14 @@ func (t *Tracker) skippedLocked(shard uint64) map[uint64]bool {
 	return t.slow
 }
 
-// covers says whether a report counts for an index under the leader's term.
+// covers reports whether a follower's report proves that it has the leader's entry at an index. term is the leader's.
 func covers(r peer.CopyReport, term, index uint64) bool {
 	return r.Term == term && r.Durable >= index || r.Applied >= index
 }
 
-// count counts the disks beside this host's that hold an index, and those that may yet. Those of a new shard may, unless only replicas that are in
-// sync are asked for.
+// count returns how many followers have an entry on disk, and how many may still get it because they are in sync. In a
+// shard's first second every expected follower counts as "may", unless synced is set. With synced, quarantined
+// followers count too. The channel is closed at the next report.
 func (t *Tracker) count(shard, term, index uint64, synced bool) (have, may int, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -286,7 +293,9 @@ func (t *Tracker) count(shard, term, index uint64, synced bool) (have, may int, 
 	return have, may, s.waitLocked()
 }
 
-func (s *shardProgress) countLocked(term, index uint64, barred quarantine.Shard, skipped map[uint64]bool) (have, may int) {
+func (s *shardProgress) countLocked(
+	term, index uint64, barred quarantine.Shard, skipped map[uint64]bool,
+) (have, may int) {
 	for id, st := range s.replicas {
 		switch {
 		case barred.Of(queue.ReplicaID(id)).Quarantined:
@@ -299,7 +308,8 @@ func (s *shardProgress) countLocked(term, index uint64, barred quarantine.Shard,
 	return have, may
 }
 
-// expire puts the replicas out of sync that have made no progress for copyTimeout on an index that waits for them.
+// expire marks the followers as out of sync that lack an awaited index, and have made no progress for CopyTimeout.
+// since is when the wait began.
 func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -316,8 +326,9 @@ func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
 	s.signalLocked()
 }
 
-// FollowersInSync counts the other full replicas that are in sync and have all that a witness has: those that can lead when this
-// host is lost. One that comes back counts when it has caught up with what the witness was told without it.
+// FollowersInSync counts the full followers that could lead if this host were lost: they are in sync, and have every
+// entry that the witness has. A follower that returns counts once it has caught up with what the witness was sent
+// without it.
 func (t *Tracker) FollowersInSync(shard uint64) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -332,7 +343,7 @@ func (t *Tracker) FollowersInSync(shard uint64) (n int) {
 	return n
 }
 
-// IsInSync says whether another full replica reports its disk, and is in sync.
+// IsInSync reports whether a full follower is connected and in sync.
 func (t *Tracker) IsInSync(shard, replica uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -340,8 +351,8 @@ func (t *Tracker) IsInSync(shard, replica uint64) bool {
 	return ok && s.replicas[replica] != nil && s.replicas[replica].connected && s.replicas[replica].inSync
 }
 
-// FollowersNeeded is how many full followers must have an entry before its publish is answered; 0: all that can. Only a settled
-// shard of full voters has followers to spare.
+// FollowersNeeded returns how many full followers must get an entry at once for a quorum, so that the others may get it
+// later. It returns 0, meaning all, unless the shard is a queue's, has only full voters, and has no suspect replica.
 func (t *Tracker) FollowersNeeded(shard uint64) int {
 	p, _ := t.roster.Placement(shard)
 	voters := 0

@@ -1,7 +1,8 @@
 package tracker
 
-// TrySendToWitness says whether a witness may be sent entries up to an index, and takes it that it is, if so: every other full
-// replica that is in sync has them on its disk. (One of them may be new and have no vote yet: it is not enough.)
+// TrySendToWitness reports whether the entries up to an index may go to the witness, and if so records them as sent.
+// They may go once every full follower that is in sync has them on disk. One follower is not enough, because that one
+// may be new and have no vote yet.
 func (t *Tracker) TrySendToWitness(shard, term, index uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -13,7 +14,7 @@ func (t *Tracker) TrySendToWitness(shard, term, index uint64) bool {
 	return true
 }
 
-// CountDurable counts those of some full replicas that are in sync and have an index on disk.
+// CountDurable counts the followers that pass among, are in sync, and have an index on disk.
 func (t *Tracker) CountDurable(shard, term, index uint64, among func(replica uint64) bool) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -27,7 +28,7 @@ func (t *Tracker) CountDurable(shard, term, index uint64, among func(replica uin
 	return n
 }
 
-// SentToWitness takes it that a witness is sent entries up to an index.
+// SentToWitness records that the entries up to an index are sent to a witness.
 func (t *Tracker) SentToWitness(shard, term, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// filterMessages drops the arriving messages that the engine must not get.
+// filterMessages wraps the handler of arriving messages. It drops the messages that an outdated directory, a held-back
+// snapshot, flow control or backpressure must keep from the engine, and shows the others to the election observer.
 func (f *Factory) filterMessages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		if !f.admitBatch(batch) {
@@ -32,9 +33,9 @@ func (f *Factory) filterMessages(next raftio.MessageHandler) raftio.MessageHandl
 	}
 }
 
-// backpressure is what a full replica of a queue keeps to decide whether it takes more entries.
+// backpressure is the state by which a full follower decides whether it accepts more entries.
 type backpressure struct {
-	refused atomic.Uint64 // the bytes of missed entries that the disk had no room for; 0: none
+	refused atomic.Uint64 // the size of the entries that the disk last had no room for; 0 if it had room
 
 	applyWarning, roomWarning task.Occasionally
 }
@@ -42,8 +43,9 @@ type backpressure struct {
 // backpressures holds the backpressure of each replica.
 var backpressures = engine.NewSlot[backpressure]()
 
-// takesEntries is false for a Replicate message to a follower that cannot take more now. Empty messages are refused
-// too: their rejection would make the leader send the entries again. Heartbeats go on.
+// takesEntries returns false for a Replicate message to a follower that lacks the disk space or the memory for it.
+// Empty Replicate messages are dropped too then, because their rejection would make the leader send the entries again.
+// Heartbeats still pass.
 func (f *Factory) takesEntries(m *raftpb.Message) bool {
 	if m.Type != raftpb.Replicate || m.ShardID == catalog.ShardID {
 		return true
@@ -58,8 +60,8 @@ func (f *Factory) takesEntries(m *raftpb.Message) bool {
 // bulkBytes is the size from which a message of committed entries counts as catching up.
 const bulkBytes = 64 << 10
 
-// hasRoomFor keeps the entries that a replica has missed from filling the disk. New entries need no such test: the
-// leader refuses publishes while this disk is nearly full.
+// hasRoomFor keeps a follower that catches up from filling its disk. New entries need no such check, because the leader
+// refuses publishes while this disk is nearly full.
 func (f *Factory) hasRoomFor(run *engine.Replica, m *raftpb.Message) bool {
 	bytes := backpressures.Of(run).refused.Load()
 	if bytes == 0 && lastOf(m) <= m.Commit {
@@ -81,7 +83,7 @@ func (f *Factory) hasRoomFor(run *engine.Replica, m *raftpb.Message) bool {
 	return false
 }
 
-// hasMemoryFor bounds what waits for a follower's apply.
+// hasMemoryFor bounds the memory of the entries that followers have received and not applied yet.
 func (f *Factory) hasMemoryFor(run *engine.Replica, m *raftpb.Message) bool {
 	admitted := f.engine.AdmitEntries(run, m)
 	if !admitted && backpressures.Of(run).applyWarning.Due() {

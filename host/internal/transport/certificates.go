@@ -8,7 +8,7 @@ import (
 	"github.com/tierq/tierq/queue/certs"
 )
 
-// Certificates checks who is at the other end of a connection with TLS.
+// Certificates checks that the TLS certificate at the other end of a connection belongs to the expected host.
 type Certificates struct {
 	cache          *fleetview.Cache
 	requireHostIDs bool
@@ -19,12 +19,13 @@ func NewCertificates(cache *fleetview.Cache, requireHostIDs bool) *Certificates 
 	return &Certificates{cache: cache, requireHostIDs: requireHostIDs}
 }
 
-// CheckHost says whether a certificate is that of a host, 0 for any of the fleet.
+// CheckHost returns an error unless a certificate belongs to the given host of this fleet. Host 0 stands for any host.
 func (c *Certificates) CheckHost(cert *x509.Certificate, hostID uint64) error {
 	return certs.CheckHost(cert, c.cache.FleetName(), hostID, c.requireHostIDs)
 }
 
-// checkSource checks the certificate of who sends Raft messages; an empty source is a stream of chunks, which name no host.
+// checkSource checks the certificate of a host that sends Raft messages. The source is empty for snapshot chunks, which
+// name no host.
 func (c *Certificates) checkSource(cert *x509.Certificate, signed string) error {
 	source, _ := splitSource(signed)
 	if source == "" {
@@ -37,7 +38,8 @@ func (c *Certificates) checkSource(cert *x509.Certificate, signed string) error 
 	return c.CheckHost(cert, id)
 }
 
-// checkTarget checks the certificate of who answers at a Raft address; one that is of no host any more is that of any.
+// checkTarget checks the certificate of the host that answers at a Raft address. If no known host has that address, any
+// host of the fleet passes.
 func (c *Certificates) checkTarget(cert *x509.Certificate, address string) error {
 	id, _ := c.cache.Book().HostAt(address)
 	return c.CheckHost(cert, id)

@@ -6,4 +6,6 @@
 // memory and disk space. Broken connections are dialled again without the engine's circuit breaker.
 //
 // Raft tolerates lost and late messages, so a filter may drop or delay any message.
+//
+// DESIGN.md has the rules and their reasons.
 package transport

@@ -7,8 +7,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// greeting begins each connection for messages with a pulse. The engine's messages name replicas and no host, so only
-// that pulse lets a receiver see that the connection was dialled for another host.
+// greeting begins each connection for Raft messages with a host heartbeat. Raft's messages name replicas and no host,
+// so only that heartbeat lets a receiver see that the connection was dialled for another host.
 type greeting struct {
 	raftio.ITransport
 	hostAt    func(address string) (hostID uint64, ok bool)

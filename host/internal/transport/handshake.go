@@ -15,14 +15,14 @@ import (
 	"github.com/tierq/tierq/host/internal/quiesce"
 )
 
-// The engine's messages name the host that they come from, and no fleet: those of another fleet, whose address this host has been given, would be
-// taken for its own, as shard and replica ids begin at 1 in every fleet. So the fleet rides along: behind the source of a batch, and as the
-// deployment of a chunk, in place of the number that the engine would write. What carries no fleet is taken: it comes from a host that has learned of
-// none yet, or is from before this.
+// Dragonboat's messages name the host that they come from, but no fleet. Shard and replica ids begin at 1 in every
+// fleet, so a host would accept the messages of another fleet that has been given its address. This file therefore adds
+// the fleet's id: after the source address of a batch, and in place of the deployment id of a snapshot chunk. A message
+// without a fleet id is accepted, because it comes from a host that knows no fleet yet, or from an older host.
 
 const sourceSeparator = "/"
 
-// joinSource adds the fleet to a batch's source.
+// joinSource appends the fleet's id, if there is one, to a batch's source address.
 func joinSource(source, fleet string) string {
 	if fleet == "" {
 		return source
@@ -30,13 +30,13 @@ func joinSource(source, fleet string) string {
 	return source + sourceSeparator + fleet
 }
 
-// splitSource takes it off again; fleet is empty if there is none.
+// splitSource undoes joinSource. fleet is empty if the source has none.
 func splitSource(signed string) (source, fleet string) {
 	source, fleet, _ = strings.Cut(signed, sourceSeparator)
 	return source, fleet
 }
 
-// deploymentOf is the fleet as a chunk carries it; 0: none.
+// deploymentOf returns the deployment id that stands for a fleet in a snapshot chunk, or 0 if the fleet is unknown.
 func deploymentOf(fleet string) uint64 {
 	if len(fleet) < 16 {
 		return 0
@@ -45,10 +45,10 @@ func deploymentOf(fleet string) uint64 {
 	if err != nil {
 		return 0
 	}
-	return n | 1<<63 // never one that the engine uses
+	return n | 1<<63 // The high bit keeps the id apart from dragonboat's own.
 }
 
-// fleetIDTransport writes the fleet into what this host sends.
+// fleetIDTransport writes the fleet's id into every batch and chunk that this host sends.
 type fleetIDTransport struct {
 	raftio.ITransport
 	fleet func() string
@@ -72,11 +72,12 @@ func (t *fleetIDTransport) GetSnapshotConnection(ctx context.Context, target str
 	return &fleetIDChunks{c, t.fleet}, nil
 }
 
+// fleetIDConn is a connection for messages of a fleetIDTransport. It caches the joined source address.
 type fleetIDConn struct {
 	raftio.IConnection
 	fleet func() string
 
-	joinedFor [2]string // source and fleet
+	joinedFor [2]string // the source and the fleet that joined was made from
 	joined    string
 }
 
@@ -89,6 +90,7 @@ func (c *fleetIDConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	return c.IConnection.SendMessageBatch(batch)
 }
 
+// fleetIDChunks is a connection for snapshots of a fleetIDTransport.
 type fleetIDChunks struct {
 	raftio.ISnapshotConnection
 	fleet func() string
@@ -102,19 +104,19 @@ func (c *fleetIDChunks) SendChunk(chunk raftpb.Chunk) error {
 	return c.ISnapshotConnection.SendChunk(chunk)
 }
 
-// foreignLogEvery is how often a stranger at the Raft port is told of.
+// foreignLogEvery is the least time between two log lines about refused messages.
 const foreignLogEvery = 10 * time.Second
 
-// fleetFilter keeps from the engine what comes from another fleet, or is meant for another host.
+// fleetFilter drops the messages and chunks that come from another fleet, or are meant for another host.
 type fleetFilter struct {
 	self       uint64
 	fleet      func() string
-	deployment uint64 // the engine's own number
+	deployment uint64 // dragonboat's own deployment id
 	log        *zap.Logger
-	loggedAt   atomic.Int64 // unix ns
+	loggedAt   atomic.Int64 // the time of the last log line, in Unix ns
 }
 
-// logDue says whether a line is due in the log.
+// logDue reports whether foreignLogEvery has passed since the last log line, and counts the line as written if so.
 func (f *fleetFilter) logDue() bool {
 	now, last := time.Now().UnixNano(), f.loggedAt.Load()
 	return now-last >= int64(foreignLogEvery) && f.loggedAt.CompareAndSwap(last, now)
@@ -124,11 +126,12 @@ func (f *fleetFilter) logForeign(from, fleet string) {
 	if !f.logDue() {
 		return
 	}
-	f.log.Error("Raft messages of another fleet are refused: a host of that fleet has been given this host's address, or this one another fleet's data directory", event.Is("foreign-messages"),
+	f.log.Error("Raft messages of another fleet are refused: a host of that fleet has been given this "+
+		"host's address, or this one another fleet's data directory", event.Is("foreign-messages"),
 		zap.String("from", from), zap.String("fleet", fleet), zap.String("own", f.fleet()))
 }
 
-// screen is a raftnet.Screen.
+// screen reports whether a batch comes from this fleet and is meant for this host. It implements raftnet.Screen.
 func (f *fleetFilter) screen(batch raftpb.MessageBatch) bool {
 	source, fleet := splitSource(batch.SourceAddress)
 	if own := f.fleet(); fleet != "" && own != "" && fleet != own {
@@ -145,7 +148,7 @@ func (f *fleetFilter) screen(batch raftpb.MessageBatch) bool {
 	return false
 }
 
-// messages takes the fleet off the batches that have passed the screen.
+// messages wraps the handler of arriving messages. It removes the fleet's id from the batches that have passed screen.
 func (f *fleetFilter) messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		batch.SourceAddress, _ = splitSource(batch.SourceAddress)
@@ -157,7 +160,9 @@ func (f *fleetFilter) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
 		if chunk.DeploymentId != f.deployment {
 			if own := deploymentOf(f.fleet()); own != 0 && chunk.DeploymentId != own {
-				f.logForeign("shard "+strconv.FormatUint(chunk.ShardID, 10)+" replica "+strconv.FormatUint(chunk.From, 10), strconv.FormatUint(chunk.DeploymentId, 16))
+				f.logForeign(
+					"shard "+strconv.FormatUint(chunk.ShardID, 10)+" replica "+strconv.FormatUint(chunk.From, 10),
+					strconv.FormatUint(chunk.DeploymentId, 16))
 				return false
 			}
 			chunk.DeploymentId = f.deployment

@@ -13,18 +13,23 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// The engine asks for a state without saying for which follower. So a large state is first answered by a placeholder,
-// whose chunk names the follower and never leaves the host. The engine takes the placeholder for delivered, which
-// changes no match index, and probes the follower ten ticks later. A follower that still fetches rejects the probe and
-// causes the next placeholder. A follower that has switched answers with its new position.
+// A follower that lags far behind should fetch only what it lacks (package catchup), and not get Raft's whole snapshot.
+// This file makes the leader invite the follower to do so.
+//
+// Dragonboat asks the state machine for a snapshot without saying for which follower. So a large state is first
+// answered by a placeholder, whose chunk names the follower and never leaves the host. Dragonboat counts the
+// placeholder as delivered, which changes no match index, and probes the follower ten ticks later. A follower that is
+// still fetching rejects the probe, which causes the next placeholder. A follower that has swapped its state in answers
+// with its new position.
 
-// placeholder is random, so that no user's message can pass for it.
+// placeholder is the content of a snapshot that is never sent. It is random, so that no user's message can pass for it.
 var placeholder = []byte(rand.Text())
 
 const (
 	// maxPlaceholderBytes bounds the first chunk of a placeholder, with the engine's header.
 	maxPlaceholderBytes = 4 << 10
-	// grantFor is how long a shard's states are real for a follower whose stream does not begin.
+	// grantFor is how long a shard's snapshots carry the real state, after a follower was found to need a stream that
+	// has not begun yet.
 	grantFor = time.Minute
 )
 
@@ -45,12 +50,14 @@ func (s *SnapshotSender) Save(w io.Writer, shard uint64, stop <-chan struct{}, s
 	return err
 }
 
-// isLarge says whether this host's state of a shard is worth a fetch.
+// isLarge reports whether this host's state of a shard is large enough that a follower should fetch it, and not get a
+// stream.
 func (s *SnapshotSender) isLarge(shard uint64) bool {
 	return s.CanFetch() && s.Size(shard) >= s.minFetchBytes
 }
 
-// MayInvite says whether a follower is to fetch a state. A host that has just started gets time for its first report.
+// MayInvite reports whether a follower should fetch the shard's state. A host that has not reported lately is assumed
+// able to fetch, so that a host which has just started gets time for its first report.
 func (s *SnapshotSender) MayInvite(to datadir.ReplicaKey) bool {
 	hostID, _ := s.roster.HostOf(to.Shard, queue.ReplicaID(to.Replica))
 	told, age := s.peers.CatchUp(hostID)
@@ -58,7 +65,8 @@ func (s *SnapshotSender) MayInvite(to datadir.ReplicaKey) bool {
 		!s.standings.Withheld(to.Shard, s.HostID) && s.pins.Of(logpin.Key(to)).Refused == nil
 }
 
-// discards says whether a stream stays on this host. It invites the follower, or has the next state be real.
+// discards reports whether a snapshot stream stays on this host, and decides that from its first chunk. It either
+// invites the follower to fetch, or arranges that the next snapshot carries the real state.
 func (s *SnapshotSender) discards(first *raftpb.Chunk) bool {
 	to := datadir.ReplicaKey{Shard: first.ShardID, Replica: first.ReplicaID}
 	switch {
@@ -75,7 +83,8 @@ func (s *SnapshotSender) discards(first *raftpb.Chunk) bool {
 
 func (s *SnapshotSender) invite(to datadir.ReplicaKey, leader uint64) {
 	news := s.pins.Of(logpin.Key(to)).First == 0
-	if first, err := s.engine.FirstIndexOf(to.Shard, leader); err == nil { // else the leader has stopped
+	// An error means that the leader has stopped.
+	if first, err := s.engine.FirstIndexOf(to.Shard, leader); err == nil {
 		s.pins.Invite(logpin.Key(to), first, time.Now())
 	}
 	if news {

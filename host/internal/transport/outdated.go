@@ -11,8 +11,8 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// admitBatch waits until the sender has had the chance to find this directory outdated, and says whether the engine
-// may get the batch.
+// admitBatch reports whether the engine may get a batch, which it may not if this data directory is outdated. It first
+// waits until the sender has had the chance to say so.
 func (f *Factory) admitBatch(batch raftpb.MessageBatch) bool {
 	from, err := engine.ParseTarget(batch.SourceAddress)
 	isPulse := len(batch.Requests) == 1 && batch.Requests[0].Type == raftpb.Ping
@@ -23,9 +23,10 @@ func (f *Factory) admitBatch(batch raftpb.MessageBatch) bool {
 	return f.lineage.Outdated() == ""
 }
 
-// fitsLog is false for a heartbeat that commits beyond the replica's log, at which the engine would panic. A leader
-// commits only up to what this replica has acknowledged, and a committed entry is never replaced. So the log has lost
-// entries. The engine limits the commit of every other message by itself.
+// fitsLog returns false for a heartbeat whose commit index lies beyond the replica's log, at which dragonboat would
+// panic. A leader commits only up to what this replica has acknowledged, and a committed entry is never replaced. So
+// the log has lost entries, and fitsLog marks the directory as outdated. Dragonboat itself limits the commit index of
+// every other message.
 func (f *Factory) fitsLog(m *raftpb.Message) bool {
 	l := f.engine.RaftLog()
 	if m.Type != raftpb.Heartbeat || m.Commit == 0 || l == nil {
@@ -33,7 +34,7 @@ func (f *Factory) fitsLog(m *raftpb.Message) bool {
 	}
 	if run, ok := f.engine.Replica(m.ShardID); ok {
 		if run := run; uint64(run.ID) == m.To && m.Commit <= run.Applied() {
-			return true // without the log's lock
+			return true // This common case needs no lock of the log.
 		}
 	}
 	marks, known := l.Marks(m.ShardID, m.To)

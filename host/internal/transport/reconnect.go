@@ -11,13 +11,13 @@ import (
 	"github.com/tierq/tierq/internal/network"
 )
 
-// reconnecting makes connections for messages that are made anew when the other host's process is no longer the one that they
-// lead to. Without it the first messages on such a connection are lost, and the engine then sends nothing to that host for up to a
-// second. Hosts that do not lead send one another nothing but votes, so those would be what is lost.
+// reconnecting replaces a connection when the other host has restarted, before the next batch is sent on it. Otherwise
+// the first messages on the stale connection would be lost, and dragonboat would then send nothing to that host for up
+// to a second. Followers send each other nothing but votes, so the lost messages would delay an election.
 type reconnecting struct {
 	raftio.ITransport
 	ctx     context.Context
-	process func(target string) uint64 // which process is at an address; 0: not known
+	process func(target string) uint64 // returns the id of the process at an address; 0 if it is unknown
 }
 
 // GetConnection implements raftio.ITransport.
@@ -29,13 +29,13 @@ func (t *reconnecting) GetConnection(ctx context.Context, target string) (raftio
 	return c, nil
 }
 
-// reconnectingConn is one such connection. Not safe for concurrent use.
+// reconnectingConn is one connection of a reconnecting transport. Not safe for concurrent use.
 type reconnectingConn struct {
 	t       *reconnecting
 	target  string
-	under   raftio.IConnection // nil: there is none
+	under   raftio.IConnection // nil while disconnected
 	process uint64
-	hook    func(net.Conn) // of the first dial
+	hook    func(net.Conn) // the dial hook of the first connection, which later dials reuse
 }
 
 func (c *reconnectingConn) connect(ctx context.Context) (err error) {
@@ -52,8 +52,8 @@ func (c *reconnectingConn) Close() {
 	}
 }
 
-// SendMessageBatch implements raftio.IConnection. A batch that could not be sent is sent once more on a new connection: what a
-// transport does not take whole, the other host does not take at all.
+// SendMessageBatch implements raftio.IConnection. A batch that could not be sent is sent once more on a new connection.
+// That makes no duplicate, because the receiver drops a batch that has not arrived whole.
 func (c *reconnectingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	var failed error
 	if c.under != nil && c.process == c.t.process(c.target) {

@@ -10,46 +10,46 @@ import (
 	"go.uber.org/zap"
 )
 
-// The pause after a failure doubles from redialFirst to redialLongest. It begins anew after a connection that has
-// lasted for redialLongest, so a host that accepts connections and then ends them is not called more often.
+// The backoff after a failure doubles from redialFirst to redialLongest. It is reset only by a connection that has
+// lasted for redialLongest, so a host that accepts connections and then closes them is not dialled more often.
 const (
 	redialFirst   = 20 * time.Millisecond
 	redialLongest = time.Second
 )
 
-// The engine's series of failures, which it cannot count itself behind a redialing transport.
+// These are dragonboat's metrics of failures. It cannot count them behind a redialing transport, so this file does.
 const (
 	failedConnections = "dragonboat_transport_failed_message_connection_attempt_total"
 	failedMessages    = "dragonboat_transport_message_send_failure_total"
 )
 
-// redialing keeps the failures of connections for messages from the engine, and connects again by itself.
+// redialing hides the failures of message connections from dragonboat, and dials again by itself.
 //
-// A failure would open the engine's circuit breaker, which drops all messages to that host for up to 1.5 s, also after
-// the host is back. Each of the connections to the host can open the breaker anew. The engine loses nothing by not
-// knowing: it reports a failed connection to Raft under the sender's own id, which has no effect on the follower.
+// A failure would open dragonboat's circuit breaker, which drops all messages to that host for up to 1.5 s, even after
+// the host is back. Each connection to the host can open the breaker again. Dragonboat loses nothing by not knowing: it
+// reports a failed connection to Raft under the sender's own id, which has no effect on the follower's progress.
 type redialing struct {
 	raftio.ITransport
 	ctx     context.Context
-	process func(target string) uint64 // which process is at an address; 0: not known
+	process func(target string) uint64 // returns the id of the process at an address; 0 if it is unknown
 	now     func() time.Time
 	log     *zap.Logger
 }
 
-// GetConnection implements raftio.ITransport. The first batch connects.
+// GetConnection implements raftio.ITransport. It never fails, because only the first batch dials.
 func (t *redialing) GetConnection(_ context.Context, target string) (raftio.IConnection, error) {
 	return &redialingConn{t: t, target: target}, nil
 }
 
-// redialingConn is one such connection. Not safe for concurrent use.
+// redialingConn is one connection of a redialing transport. Not safe for concurrent use.
 type redialingConn struct {
 	t      *redialing
 	target string
-	under  raftio.IConnection // nil: there is none
+	under  raftio.IConnection // nil while disconnected
 
-	process uint64        // at the last attempt to connect
-	since   time.Time     // of under, or else of the pause
-	pause   time.Duration // after the last failure
+	process uint64        // the target's process at the last dial
+	since   time.Time     // when under was dialled, or else when the pause began
+	pause   time.Duration // the backoff after the last failure
 }
 
 // Close implements raftio.IConnection.
@@ -77,7 +77,7 @@ func (c *redialingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	return nil
 }
 
-// connect tries once, unless the pause lasts. A new process at the target ends the pause.
+// connect dials once, unless the backoff still lasts. A restart of the target's process ends the backoff.
 func (c *redialingConn) connect() bool {
 	if process := c.t.process(c.target); process != c.process {
 		c.process, c.pause = process, 0

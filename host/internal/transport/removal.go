@@ -8,11 +8,13 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 )
 
-// A rebuild takes a full replica out of a shard of two full replicas and a witness. If that replica came to lead, it
-// could commit its own removal with the witness alone, and would then stop. The witness would be ahead of the only full
-// replica that is left, and would refuse it every vote. So the replica gets its removal only once that is committed.
+// A rebuild removes a full replica from a shard of two full replicas and a witness. If that replica became the leader,
+// it could commit its own removal with the witness alone, and would then stop. The witness would be ahead of the only
+// full replica that is left, and would refuse it every vote. So the replica gets the entry of its removal only once
+// that entry is committed.
 
-// withoutEarlyRemovals returns the messages that may leave. Raft sends the entries of a dropped Replicate again.
+// withoutEarlyRemovals drops the messages that carry an uncommitted removal of their receiver. Raft sends the entries
+// of a dropped Replicate again.
 func (f *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Message {
 	if !slices.ContainsFunc(messages, removesReceiver) {
 		return messages
@@ -22,13 +24,13 @@ func (f *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Messa
 		if !removesReceiver(m) || !isQuorumWithWitness(p, m.To) {
 			return false
 		}
-		f.tracker.DropReplica(m.ShardID, m.To) // Or the witness would wait until the replica has the entry.
+		f.tracker.DropReplica(m.ShardID, m.To) // Otherwise the witness would wait until the replica has the entry.
 		return true
 	})
 }
 
-// removesReceiver says whether a message carries a removal of its receiver that is not committed. A Propose does so if
-// the receiver has become the leader since the sender decided on the removal.
+// removesReceiver reports whether a message carries an uncommitted removal of its receiver. That can be a Replicate, or
+// a forwarded Propose if the receiver has become the leader since the sender decided on the removal.
 func removesReceiver(m raftpb.Message) bool {
 	for i := range m.Entries {
 		e := &m.Entries[i]
@@ -43,8 +45,8 @@ func removesReceiver(m raftpb.Message) bool {
 	return false
 }
 
-// isQuorumWithWitness says whether a replica is one of two full voters beside a witness, with no further voter.
-// A lost voter counts toward the quorum until it is removed, so a commit then needs all the others.
+// isQuorumWithWitness reports whether a replica is one of two full voters beside a witness, with no further voter. A
+// lost voter counts toward the quorum until it is removed, so a commit then needs all the others.
 func isQuorumWithWitness(p catalog.Placement, replica uint64) bool {
 	full, witnesses, among := 0, 0, false
 	for _, r := range p.Seats() {
@@ -52,7 +54,8 @@ func isQuorumWithWitness(p catalog.Placement, replica uint64) bool {
 		case r.Birth == catalog.BirthNonVoting && !r.Member:
 		case r.State == catalog.ReplicaLost:
 			return false
-		case r.Birth == catalog.BirthWitness: // The catalog hears late that it votes.
+		// A witness always counts, because the catalog learns late that it votes.
+		case r.Birth == catalog.BirthWitness:
 			witnesses++
 		default:
 			full, among = full+1, among || uint64(r.ID) == replica

@@ -25,37 +25,39 @@ import (
 // streamSilence is the time without a chunk after which a stream counts as broken.
 const streamSilence = time.Minute
 
-// SnapshotReceiver gives the engine only those chunks of whole states that the disk has room for. The engine ends the
-// process if it cannot write a chunk.
+// SnapshotReceiver passes a snapshot's chunks to the engine only while the disk has room for the snapshot. Dragonboat
+// ends the process if it cannot write a chunk.
 type SnapshotReceiver struct {
 	*env.Env
 	disk   *storage.Disk
 	peers  *peer.Peers
 	roster *fleetview.Roster
 
-	OnChunk func(shard uint64) // ends the shard's fetch
+	OnChunk func(shard uint64) // is called for each chunk, so that a fetch of the same shard ends; the owner sets it
 
-	streams sync.Map // shard → *inboundState
+	streams sync.Map // shard → *inboundStream
 }
 
-// inboundStream is the newest stream of one shard.
+// inboundStream is the newest snapshot stream of one shard.
 type inboundStream struct {
 	mu            waitlock.Mutex // held while the engine writes a chunk, or starts the replica
-	id            streamID       // zero: no stream is open
+	id            streamID       // zero if no stream is open
 	size, written uint64
 	chunkAt       time.Time
-	forgotten     bool // it is no longer in stateReceiver.streams
+	forgotten     bool // the record is no longer in SnapshotReceiver.streams
 	warning       task.Occasionally
 }
 
+// streamID identifies a snapshot stream by its two replicas and the snapshot's index.
 type streamID struct{ from, to, index uint64 }
 
-// Chunks stands before the engine's handler. A refused chunk ends the sender's connection.
+// Chunks wraps the handler of arriving snapshot chunks. A refused chunk ends the sender's connection.
 func (r *SnapshotReceiver) Chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
 		s := r.lock(chunk.ShardID)
 		defer s.mu.Unlock()
-		if r.roster.Catalog().Forgotten(chunk.ShardID) { // the engine would panic without the replica's folder
+		// The engine would panic, because the replica's folder is gone.
+		if r.roster.Catalog().Forgotten(chunk.ShardID) {
 			return false
 		}
 		id := streamID{chunk.From, chunk.ReplicaID, chunk.Index}
@@ -91,7 +93,8 @@ func (r *SnapshotReceiver) lock(shard uint64) *inboundStream {
 	}
 }
 
-// sizeOf estimates a stream's size from its first chunk. An older sender announces none, but reports what it stores.
+// sizeOf estimates a snapshot's size from its first chunk. An older host announces no size, so its last report of the
+// shard's stored bytes is used.
 func (r *SnapshotReceiver) sizeOf(first *raftpb.Chunk) uint64 {
 	if size := max(first.FileSize, first.FileInfo.FileSize); size > 0 {
 		return size
@@ -101,17 +104,21 @@ func (r *SnapshotReceiver) sizeOf(first *raftpb.Chunk) uint64 {
 	return report.StoredBytes
 }
 
-// writeLocked hands a chunk to the engine. An error is a lack of room.
-func (r *SnapshotReceiver) writeLocked(s *inboundStream, c raftpb.Chunk, next raftio.ChunkHandler) (taken bool, err error) {
+// writeLocked reserves disk space for the rest of the snapshot, and hands a chunk to the engine. An error means that
+// the disk lacks room.
+func (r *SnapshotReceiver) writeLocked(
+	s *inboundStream, c raftpb.Chunk, next raftio.ChunkHandler,
+) (taken bool, err error) {
 	after := s.written + uint64(len(c.Data))
-	if c.ShardID != catalog.ShardID { // a host needs the catalog even to free its disk
+	if c.ShardID != catalog.ShardID { // The catalog is always accepted: a host needs it even to free its disk.
 		if err := r.disk.Receive(c.ShardID, max(s.size, after), s.written); err != nil {
 			return false, err
 		}
 	}
 	s.written = after
 	defer func() {
-		// Another program may have taken the room. The engine's handler releases its locks as it panics.
+		// Another program may have filled the disk since. The panic can be recovered, because dragonboat's handler
+		// releases its locks as it panics.
 		if failure := recover(); failure != nil {
 			if !datadir.SaysDiskFull(failure) {
 				panic(failure)
@@ -122,7 +129,7 @@ func (r *SnapshotReceiver) writeLocked(s *inboundStream, c raftpb.Chunk, next ra
 	return next(c), nil
 }
 
-// endLocked frees the promise and the part of a stream, if one is open.
+// endLocked ends the open stream, if there is one. It releases the reserved disk space, and removes the partial file.
 func (r *SnapshotReceiver) endLocked(shard uint64, s *inboundStream) {
 	if s.id == (streamID{}) {
 		return
@@ -134,14 +141,14 @@ func (r *SnapshotReceiver) endLocked(shard uint64, s *inboundStream) {
 	}
 }
 
-// dropLocked ends a stream and forgets it.
+// dropLocked ends a stream, and removes its record.
 func (r *SnapshotReceiver) dropLocked(shard uint64, s *inboundStream) {
 	r.endLocked(shard, s)
 	s.forgotten = true
 	r.streams.CompareAndDelete(shard, s)
 }
 
-// Run ends the streams whose senders are gone.
+// Run ends the streams that have got no chunk for streamSilence, until ctx ends.
 func (r *SnapshotReceiver) Run(ctx context.Context) {
 	for ; ctx.Err() == nil; task.Pause(ctx, streamSilence/4) {
 		r.streams.Range(func(shard, v any) bool {

@@ -24,48 +24,49 @@ import (
 )
 
 const (
-	// SnapshotsAtOnce bounds the whole states on their way to one host. On a slow link more would all miss their
-	// deadlines, and begin again.
+	// SnapshotsAtOnce bounds the snapshots that are sent to one host at the same time. On a slow link, more would all
+	// miss their deadlines, and begin again.
 	SnapshotsAtOnce = 4
-	// storedMessageBytes is about what a message takes in a whole state beside its body, headers and key.
+	// storedMessageBytes is about what a message takes in a snapshot beside its body, headers and key.
 	storedMessageBytes = 64
-	// surplusMemory is how long it counts that a state was larger than its estimate.
+	// surplusMemory is how long the estimate of a snapshot's size stays raised after a stream has exceeded it.
 	surplusMemory = 10 * time.Minute
 )
 
-// SnapshotSender compares a queue's whole state with the receiver's room before the state is sent.
+// SnapshotSender sends a queue's snapshot only if the receiver has the disk space for it, and cannot fetch the state
+// instead.
 //
-// The engine must not see a refusal: after any failed stream it sends that host nothing, of any shard, for up to a
-// second, and then tries again. So the stream is discarded here, and the follower's answers are kept from the engine
-// until there is room. The engine takes the follower for switched off, and goes on sending it heartbeats.
+// Dragonboat must not see a refusal. After any failed stream, it sends that host nothing, of any shard, for up to a
+// second, and then tries again. So the stream is discarded here, and the follower's responses are kept from the engine
+// until there is room. The engine treats the follower as switched off, and goes on sending it heartbeats.
 type SnapshotSender struct {
 	*env.Env
 	engine        *engine.Engine
 	peers         *peer.Peers
 	roster        *fleetview.Roster
 	standings     *quarantine.Table
-	pins          *logpin.Table // the logs that are kept for fetches
+	pins          *logpin.Table // the logs that are pinned for fetches
 	wakeCatchUp   task.Signal
 	minFetchBytes uint64
 	slots         *snapshotSlots
 
-	CanFetch func() bool // whether this host fetches and serves states
+	CanFetch func() bool // reports whether this host fetches and serves states; the owner sets it
 
-	perHost sync.Map // Raft address → chan struct{}, with a token for each state on its way
-	waiting sync.Map // replicaKey → *task.Occasionally, the warning of a follower that waits for room
+	perHost sync.Map // Raft address → chan struct{}, with a token for each snapshot that is being sent
+	waiting sync.Map // datadir.ReplicaKey → *task.Occasionally, for each follower whose snapshot is held back
 	surplus sync.Map // shard → surplus
 	granted sync.Map // shard → time.Time, since when a follower waits for a real stream (invite.go)
 
 	sentBytes atomic.Uint64
 }
 
-// surplus is by how much a stream has exceeded its estimate, which leaves out dedup ids and what groups track.
+// surplus is how far a snapshot has exceeded its estimate, which leaves out dedup ids and the state of groups.
 type surplus struct {
 	bytes uint64
 	at    time.Time
 }
 
-// messageBytes estimates what the messages of this host's replica take in a whole state.
+// messageBytes estimates the size of the messages in a snapshot of this host's replica.
 func (s *SnapshotSender) messageBytes(shard uint64) uint64 {
 	reader, ok := s.engine.Reader(shard)
 	if !ok {
@@ -75,7 +76,7 @@ func (s *SnapshotSender) messageBytes(shard uint64) uint64 {
 	return c.Bytes + c.Messages*storedMessageBytes
 }
 
-// Size estimates the whole state of this host's replica.
+// Size estimates the size of a snapshot of this host's replica.
 func (s *SnapshotSender) Size(shard uint64) uint64 {
 	size := s.messageBytes(shard)
 	if v, ok := s.surplus.Load(shard); ok && time.Since(v.(surplus).at) < surplusMemory {
@@ -84,8 +85,8 @@ func (s *SnapshotSender) Size(shard uint64) uint64 {
 	return size
 }
 
-// mustWait says whether a follower lacks the room for a whole state, or this host's replica is withheld. It notes the
-// answer for hears.
+// mustWait reports whether a follower's snapshot must be held back: the follower lacks the disk space, or this host's
+// replica is withheld. It records the answer for admits.
 func (s *SnapshotSender) mustWait(to datadir.ReplicaKey) bool {
 	if s.standings.Withheld(to.Shard, s.HostID) {
 		s.waiting.LoadOrStore(to, &task.Occasionally{})
@@ -106,14 +107,15 @@ func (s *SnapshotSender) mustWait(to datadir.ReplicaKey) bool {
 	return true
 }
 
-// admits says whether the engine is to get a message.
+// admits reports whether the engine gets a message. It drops the responses of a follower whose snapshot is held back,
+// because each would make the engine try the snapshot again.
 func (s *SnapshotSender) admits(m *raftpb.Message) bool {
 	if m.Type != raftpb.HeartbeatResp && m.Type != raftpb.ReplicateResp {
 		return true
 	}
 	from := datadir.ReplicaKey{Shard: m.ShardID, Replica: m.From}
 	_, waits := s.waiting.Load(from)
-	arrived := m.Type == raftpb.ReplicateResp && !m.Reject // an earlier state has arrived after all
+	arrived := m.Type == raftpb.ReplicateResp && !m.Reject // An earlier snapshot has arrived after all.
 	if waits && (arrived || s.MayInvite(from)) {
 		s.waiting.Delete(from)
 		return true
@@ -121,7 +123,8 @@ func (s *SnapshotSender) admits(m *raftpb.Message) bool {
 	return !waits || !s.mustWait(from)
 }
 
-// Forget drops what is known of a shard. Under another leader a waiting follower may have caught up.
+// Forget drops what is known of a shard, when its leader changes or its replica stops. Under another leader, a waiting
+// follower may have caught up.
 func (s *SnapshotSender) Forget(shard uint64) {
 	s.surplus.Delete(shard)
 	s.granted.Delete(shard)
@@ -133,25 +136,27 @@ func (s *SnapshotSender) Forget(shard uint64) {
 	})
 }
 
-// snapshotTransport sends whole states by the rules of a stateSender.
+// snapshotTransport sends snapshots by the rules of a SnapshotSender.
 type snapshotTransport struct {
 	raftio.ITransport
 	s *SnapshotSender
 }
 
-// GetSnapshotConnection implements raftio.ITransport. It connects with the first chunk.
+// GetSnapshotConnection implements raftio.ITransport. It does not dial, because the first chunk decides whether the
+// stream is sent at all.
 func (t *snapshotTransport) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
 	return &outboundStream{t: t, ctx: ctx, target: target}, nil
 }
 
-// outboundStream is one stream. The engine uses it from one goroutine.
+// outboundStream is one snapshot stream to another host. The engine uses it from one goroutine.
 type outboundStream struct {
 	t      *snapshotTransport
 	ctx    context.Context
 	target string
 
-	conn           raftio.ISnapshotConnection // nil after the first chunk: the stream is discarded
-	turn           chan struct{}              // holds a token of this stream, if not nil
+	conn raftio.ISnapshotConnection // is nil after the first chunk if the stream is discarded
+	// turn is the receiver's channel in perHost, while this stream has a token in it.
+	turn           chan struct{}
 	hasSlot        bool
 	estimate, sent uint64
 }
@@ -168,7 +173,7 @@ func (o *outboundStream) SendChunk(chunk raftpb.Chunk) error {
 		s.surplus.Store(chunk.ShardID, surplus{o.sent - o.estimate, time.Now()})
 	}
 	if ofQueue && s.standings.Withheld(chunk.ShardID, s.HostID) {
-		o.Close() // the receiver never installs a part
+		o.Close() // The stream is cut short, and the receiver never installs a partial snapshot.
 	}
 	if o.conn == nil {
 		return nil
@@ -179,8 +184,8 @@ func (o *outboundStream) SendChunk(chunk raftpb.Chunk) error {
 	}
 	err := o.conn.SendChunk(chunk)
 	if chunk.IsLastChunk() {
-		// Close waits until the receiver has the state. Ten ticks after this call returns, the engine asks the
-		// follower, and sends the whole state again if it has not arrived.
+		// Close waits until the receiver has the snapshot, and must do so before this call returns. Ten ticks later,
+		// the engine probes the follower, and sends the whole snapshot again if it has not arrived.
 		o.Close()
 	}
 	return err
@@ -206,7 +211,8 @@ func (o *outboundStream) begin(first *raftpb.Chunk, ofQueue bool) error {
 			o.Close()
 			return nil
 		}
-		first.FileInfo.FileSize = s.Size(first.ShardID) // the engine ignores FileInfo unless HasFileInfo is set
+		// This announces the size. Dragonboat ignores FileInfo unless HasFileInfo is set.
+		first.FileInfo.FileSize = s.Size(first.ShardID)
 	}
 	conn, err := o.t.ITransport.GetSnapshotConnection(o.ctx, o.target)
 	if err == nil {
@@ -229,7 +235,7 @@ func (o *outboundStream) Close() {
 	o.conn, o.turn, o.hasSlot = nil, nil, false
 }
 
-// AwaitsSnapshot says whether a follower's whole state is held back.
+// AwaitsSnapshot reports whether a follower's snapshot is held back.
 func (s *SnapshotSender) AwaitsSnapshot(shard uint64, id queue.ReplicaID) bool {
 	_, waits := s.waiting.Load(datadir.ReplicaKey{Shard: shard, Replica: uint64(id)})
 	return waits

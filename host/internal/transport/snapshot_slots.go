@@ -7,12 +7,12 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// slotStall is how long a state waits for a slot after the last slot was freed. The wait occupies one of the engine's
+// slotStall is how long a snapshot waits for a slot while no slot is freed. The wait occupies one of dragonboat's
 // snapshot workers, which also open replicas, so a slow link must not keep them all.
 const slotStall = 2 * time.Second
 
-// snapshotSlots bounds the whole states that a host has in memory on their way out. The engine buffers up to 14 MiB of
-// each. A state takes one slot while it is read from the store, and one while it is sent. Safe for concurrent use.
+// snapshotSlots is a semaphore that bounds the memory of outgoing snapshots. Dragonboat buffers up to 14 MiB of each. A
+// snapshot takes one slot while it is read from the store, and one while it is sent. Safe for concurrent use.
 type snapshotSlots struct {
 	most  int
 	freed *task.Broadcast
@@ -26,7 +26,7 @@ func newSnapshotSlots(most int) *snapshotSlots {
 	return &snapshotSlots{most: most, freed: task.NewBroadcast()}
 }
 
-// await takes a slot. It returns false if stop is closed first, or the other states do not get on.
+// await takes a slot. It returns false if stop is closed first, or if no slot is freed for slotStall.
 func (s *snapshotSlots) await(stop <-chan struct{}) bool {
 	for {
 		freed := s.freed.Next()
@@ -48,7 +48,7 @@ func (s *snapshotSlots) await(stop <-chan struct{}) bool {
 	}
 }
 
-// force takes a slot for a state that is in memory already.
+// force takes a slot even above the limit, for a snapshot that is in memory already.
 func (s *snapshotSlots) force() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

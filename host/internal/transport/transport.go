@@ -26,7 +26,8 @@ import (
 	"github.com/tierq/tierq/queue/certs"
 )
 
-// CheckAddress accepts host:port with a port from 1.
+// CheckAddress returns an error unless address is host:port with a port from 1 to 65535. hostID and what name the
+// address in the error.
 func CheckAddress(hostID uint64, what, address string) error {
 	name, port, err := net.SplitHostPort(address)
 	if err != nil || name == "" {
@@ -38,17 +39,8 @@ func CheckAddress(hostID uint64, what, address string) error {
 	return nil
 }
 
-// Factory makes the transport: raftnet, with TLS or over plain TCP in the engine's own format. One rule is added to either: a witness
-// is not told of entries before the other full replica, as long as that one is in sync.
-//
-// In a shard of two full replicas and a witness, the leader and the witness are a majority, and the witness, whose
-// entries are tiny, is usually the faster one. If the leader is then lost, the witness rightly refuses its vote to the
-// other full replica, which lacks what the two had committed: the shard stands still until the leader is back. With
-// the rule, what the witness has is on both full replicas' disks, so either can lead without the other. When the other
-// full replica is out of sync (its connection broke, or it made no progress for copyTimeout), the witness is told at
-// once, and the shard goes on with leader and witness.
-//
-// Raft allows any message to be late, so holding one back changes nothing that it relies on.
+// Factory builds dragonboat's transport: package raftnet's sockets, with TLS or over plain TCP, inside this package's
+// filters. It implements config.TransportFactory.
 type Factory struct {
 	*env.Env
 	cfg       Config
@@ -115,8 +107,11 @@ func New(e *env.Env, o Options) *Factory {
 	}
 }
 
-// Create implements config.TransportFactory.
-func (f *Factory) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
+// Create builds the chain of filters. An arriving message passes the handlers from left to right, and an outgoing
+// message passes the transports from the last one assigned to the first.
+func (f *Factory) Create(
+	nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler,
+) raftio.ITransport {
 	f.engine.Connect(requests, nhc.GetDeploymentID())
 	gate := &fleetFilter{self: f.HostID, fleet: f.roster.FleetName, deployment: nhc.GetDeploymentID(), log: f.Log}
 	requests = gate.messages(f.tracker.Messages(f.filterMessages(f.waker.Messages(f.quiescer.Messages(requests)))))
@@ -134,7 +129,7 @@ func (f *Factory) Create(nhc config.NodeHostConfig, requests raftio.MessageHandl
 		}, requests, chunks)
 	}
 	wire.SetScreen(gate.screen)
-	// There is always room for the states of two hosts, so that none waits in a fleet of three.
+	// There is always room for the snapshots of two hosts, so that no snapshot waits in a fleet of three.
 	wire.LimitStreams(max(f.cfg.StateWorkers/2, 2*SnapshotsAtOnce))
 	var under raftio.ITransport = wire
 	if f.cfg.Faults != nil {
@@ -151,11 +146,12 @@ func (f *Factory) Create(nhc config.NodeHostConfig, requests raftio.MessageHandl
 	return &redialing{ITransport: under, ctx: f.Tasks.Context(), process: f.processAt, now: time.Now, log: f.Log}
 }
 
-// Validate implements config.TransportFactory.
+// Validate reports whether an address is a valid Raft address.
 func (f *Factory) Validate(address string) bool { return CheckAddress(0, "Raft", address) == nil }
 
-// processAt names the process that has last reported from a Raft address; 0: none has. The name also changes when the
-// host is found again after its address has led elsewhere, so that all connections are dialled anew.
+// processAt returns an id of the process that has last reported from a Raft address, or 0 if none has. The id also
+// changes when a host is found again after its address has led to another host, so that all connections to it are
+// dialled again.
 func (f *Factory) processAt(address string) uint64 {
 	id, ok := f.roster.Book().HostAt(address)
 	if !ok {

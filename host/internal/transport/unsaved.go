@@ -10,14 +10,16 @@ import (
 	"github.com/tierq/tierq/host/internal/tracker"
 )
 
-// The engine sends entries before it saves them, and a shard's only voter also wins and commits without a message. A
-// power loss could then take back what a follower was told. This file keeps such a voter's messages behind its disk,
-// and every leader's entries for a witness.
+// Dragonboat sends entries before it saves them, and a shard's only voter wins and commits without any message. A power
+// loss could then take back what a follower was told. This file keeps the messages of such a voter behind its own disk,
+// and also every leader's entries for a witness.
 
-// withoutUnsaved returns the messages that may leave. A Replicate of a term that is not on disk is dropped, and Raft
-// sends it again: after a power loss the voter would use that term for other entries, which the follower could not
-// tell from those that it has. A lone voter's commit index is limited to its disk, or the follower would apply an entry
-// whose index goes to another entry.
+// withoutUnsaved makes the outgoing messages safe against a power loss of this host.
+//
+// It drops a Replicate whose term is not on disk yet, and Raft sends it again. After a power loss, a lone voter would
+// use that term again for other entries, which the follower could not tell from those that it has. It also limits a
+// lone voter's commit index to its disk. Otherwise the follower could apply an entry whose index later goes to another
+// entry.
 func (f *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 	unsaved := func(m raftpb.Message) bool {
 		return m.Type == raftpb.Replicate && m.Term > f.engine.SavedTerm(m.ShardID)
@@ -37,13 +39,15 @@ func (f *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 	return messages
 }
 
-// trySendToWitness says whether a Replicate may go to a witness now. A witness that is ahead of the leader's disk would refuse
-// the leader its vote after a power loss, and no other replica may have the entries.
+// trySendToWitness reports whether a Replicate may go to a witness now: this host and all in-sync followers must have
+// its entries on disk. A witness that is ahead of the leader's disk would refuse the leader its vote after a power
+// loss, and no other replica may have the entries.
 func (f *Factory) trySendToWitness(m *raftpb.Message) bool {
 	return f.nextSave(m) == nil && f.tracker.TrySendToWitness(m.ShardID, m.Term, lastOf(m))
 }
 
-// nextSave returns nil once this host has saved a message's entries, and else a channel that its next save closes.
+// nextSave returns nil if this host has saved a message's entries. Otherwise it returns a channel that the next save
+// closes.
 func (f *Factory) nextSave(m *raftpb.Message) <-chan struct{} {
 	if run, ok := f.engine.Replica(m.ShardID); ok {
 		return run.NextSave(lastOf(m), m.Term)

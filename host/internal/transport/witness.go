@@ -16,6 +16,16 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
+// witnessTransport holds entries back from a witness until the other full replica has them, as long as that replica is
+// in sync.
+//
+// In a shard of two full replicas and a witness, the leader and the witness are a majority. The witness gets no bodies,
+// so it is usually the faster follower. If the leader were then lost, the witness would rightly refuse its vote to the
+// other full replica, which lacks committed entries. The shard would stand still until the leader is back. With this
+// rule, both full replicas have every entry that the witness has, so either can lead without the other.
+//
+// If the other full replica is out of sync, the witness gets the entries at once, and the shard goes on with the leader
+// and the witness. Raft allows any message to be late, so holding one back is safe.
 type witnessTransport struct {
 	raftio.ITransport
 	transport *Factory
@@ -36,26 +46,26 @@ func newWitnessConn(t *Factory, conn raftio.IConnection) *witnessConn {
 	return c
 }
 
-// maxHeld bounds the messages that are held for one shard; beyond it they are dropped, and Raft sends again.
+// maxHeld bounds the messages that are held back for one shard. Further ones are dropped, and Raft sends them again.
 const maxHeld = 4096
 
 var errConnClosed = errors.New("the connection is closed")
 
-// witnessConn is one connection. The engine uses it from one goroutine; what was held is sent from others, which end
-// with Close.
+// witnessConn is one connection of a witnessTransport. The engine uses it from one goroutine. Held messages are sent by
+// other goroutines, which end with Close.
 type witnessConn struct {
 	t      *Factory
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	sendMu waitlock.Mutex // held while something is sent
+	sendMu waitlock.Mutex // is held while a batch is sent, and guards conn and closed
 	conn   raftio.IConnection
 	closed bool
 
 	mu     sync.Mutex
-	held   map[uint64][]raftpb.Message // by shard, in order; a key means that a goroutine waits for its first
-	header raftpb.MessageBatch         // what batches of this host look like, without messages
+	held   map[uint64][]raftpb.Message // by shard, in order; each shard in the map has a goroutine in release
+	header raftpb.MessageBatch         // the fields of this host's batches, without messages
 }
 
 // Close implements raftio.IConnection.
@@ -68,7 +78,7 @@ func (c *witnessConn) Close() {
 	c.tasks.Wait()
 }
 
-// SendMessageBatch implements raftio.IConnection.
+// SendMessageBatch implements raftio.IConnection. It also runs the other checks on outgoing messages.
 func (c *witnessConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	if batch.Requests = c.t.withoutEarlyRemovals(c.t.withoutUnsaved(batch.Requests)); len(batch.Requests) == 0 {
 		return nil
@@ -93,7 +103,8 @@ func (c *witnessConn) send(batch raftpb.MessageBatch) error {
 	return c.conn.SendMessageBatch(batch)
 }
 
-// hold keeps the messages back that must wait, and returns the others; some says whether it kept any.
+// hold queues the messages of a batch that must wait, and returns the others. some reports whether it queued any; if
+// not, rest is nil.
 func (c *witnessConn) hold(batch raftpb.MessageBatch) (rest []raftpb.Message, some bool) {
 	for i := range batch.Requests {
 		m := &batch.Requests[i]
@@ -110,7 +121,7 @@ func (c *witnessConn) hold(batch raftpb.MessageBatch) (rest []raftpb.Message, so
 	return rest, some
 }
 
-// toWitness says whether a message goes to a witness.
+// toWitness reports whether a message goes to a witness.
 func (f *Factory) toWitness(m *raftpb.Message) bool {
 	p, ok := f.roster.Placement(m.ShardID)
 	if !ok {
@@ -120,39 +131,43 @@ func (f *Factory) toWitness(m *raftpb.Message) bool {
 	return ok && r.Birth == catalog.BirthWitness
 }
 
-// lastOf is the index of a message's last entry.
+// lastOf returns the index of a Replicate message's last entry.
 func lastOf(m *raftpb.Message) uint64 { return m.LogIndex + uint64(len(m.Entries)) }
 
-// holdOne holds a message unless nothing waits before it, this host's disk has its entries, and no other full replica that
-// is in sync lacks them.
+// holdOne queues a Replicate for a witness, and returns true. It returns false if the message may go now: no earlier
+// message of the shard waits, and this host and all in-sync followers have its entries on disk.
 func (c *witnessConn) holdOne(m *raftpb.Message, batch raftpb.MessageBatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queued, waits := c.held[m.ShardID]
 	free := !waits && c.t.trySendToWitness(m)
-	// A host that stops ends its reports, so that the full replicas seem out of sync, and sends those no more entries.
+	// A host that is stopping drops the message. Its followers seem out of sync only because it has closed their report
+	// streams, and they get no more entries, so the witness must not get ahead of them.
 	stops := c.t.Tasks.Stopped()
 	if free && !stops {
 		return false
 	}
 	if stops || len(queued) >= maxHeld {
-		return true // dropped
+		return true // The message is dropped.
 	}
 	kept := *m
 	kept.Entries = slices.Clone(m.Entries)
 	c.held[m.ShardID] = append(queued, kept)
-	c.header = raftpb.MessageBatch{DeploymentId: batch.DeploymentId, SourceAddress: batch.SourceAddress, BinVer: batch.BinVer}
+	c.header = raftpb.MessageBatch{
+		DeploymentId: batch.DeploymentId, SourceAddress: batch.SourceAddress, BinVer: batch.BinVer,
+	}
 	if !waits {
 		c.tasks.Go(func() { c.release(c.ctx, kept.ShardID) })
 	}
 	return true
 }
 
-// witnessPause is how long a witness is not told what is committed without it: it then costs one message, one sync and one answer
-// in that time, not two of each for every entry.
+// witnessPause is how long entries that are committed without the witness are gathered for it. The witness then costs
+// one message, one fsync and one response in that time, instead of two of each for every entry.
 const witnessPause = 20 * time.Millisecond
 
-// release sends what is held for a shard, in order, as the other full replicas get it, and not more often than needed.
+// release sends a shard's held messages in order, each as soon as the full replicas have its entries. It returns when
+// none is left.
 func (c *witnessConn) release(ctx context.Context, shard uint64) {
 	for {
 		c.mu.Lock()
@@ -167,7 +182,7 @@ func (c *witnessConn) release(ctx context.Context, shard uint64) {
 		c.t.awaitSaved(ctx, &first)
 		c.t.tracker.Await(ctx, shard, first.Term, lastOf(&first), true)
 		c.pause(ctx, &first)
-		err := ctx.Err() // at the end of the host nothing is let go that still had to wait
+		err := ctx.Err() // A host that is stopping sends no message that still had to wait.
 		if err == nil {
 			err = c.send(c.take(shard))
 		}
@@ -180,7 +195,8 @@ func (c *witnessConn) release(ctx context.Context, shard uint64) {
 	}
 }
 
-// pause waits while a message's last entry needs no vote of the witness: enough other voters have it on disk.
+// pause waits for witnessPause if the full voters alone have committed a message's last entry, so that more entries
+// gather.
 func (c *witnessConn) pause(ctx context.Context, m *raftpb.Message) {
 	p, _ := c.t.roster.Placement(m.ShardID)
 	voters := 0
@@ -198,7 +214,8 @@ func (c *witnessConn) pause(ctx context.Context, m *raftpb.Message) {
 	}
 }
 
-// joined appends a message to those before it, as part of the last one where that has just what comes before.
+// joined appends a Replicate to a list. If the message continues the list's last message, its entries are added to that
+// message instead.
 func joined(ms []raftpb.Message, m raftpb.Message) []raftpb.Message {
 	if n := len(ms); n > 0 {
 		last := &ms[n-1]
@@ -211,7 +228,7 @@ func joined(ms []raftpb.Message, m raftpb.Message) []raftpb.Message {
 	return append(ms, m)
 }
 
-// take removes the first message and those behind it that need not wait either.
+// take removes a shard's first held message, and the following ones that may go too. It returns them as one batch.
 func (c *witnessConn) take(shard uint64) raftpb.MessageBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
