@@ -160,6 +160,9 @@ func (p *Peers) answersAt(conns *pool, hostID uint64) bool {
 }
 
 // endRelay takes the outcome of a direct call. After need answers in a row it ends the relay, and returns true.
+//
+// A lossy link often delivers two answers in a row, and each change of route aborts calls. A relay that is needed again
+// soon therefore needs relapseAnswers. If that relay fails, directAnswers are enough.
 func (p *Peers) endRelay(hostID uint64, answered bool, need int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

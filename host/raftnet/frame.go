@@ -52,6 +52,8 @@ var ErrBadFrame = errors.New("no frame of the Raft transport")
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // putHeader writes the header of a payload.
+//
+// The checksums also detect corruption in memory, which TLS does not.
 func putHeader(b []byte, k kind, payload []byte) {
 	binary.BigEndian.PutUint32(b, magic)
 	b[4], b[5], b[6], b[7] = byte(k), 0, 0, 0

@@ -214,6 +214,9 @@ func decode(m raftpb.Unmarshaler, payload []byte) (err error) {
 }
 
 // certsChanged closes what the roots no longer trust, and has this host's own connections made anew.
+//
+// The certificate files are compared byte for byte, and loaded as a whole. The engine is not told of the new
+// connections. Session tickets are off, because they would outlive the files.
 func (t *Transport) certsChanged() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,6 +13,9 @@ import (
 
 // CheckFleet refuses a start with the data of one fleet among the hosts of another fleet. A host that does not answer
 // now is checked with each later request.
+//
+// The start waits up to a second for the listed hosts. Later, a silent host is called at its catalog address and its
+// configured address in turn, because either can be stale.
 func (j *Joiner) CheckFleet(ctx context.Context) error {
 	own := j.Identity.Fleet()
 	if own == "" {
@@ -42,6 +45,9 @@ func (j *Joiner) CheckAlone(ctx context.Context) error {
 
 // AwaitAlone waits until no other host hears another process under this host's id. It refuses once a process that has
 // ended would be silent. A host without a fleet has no other process to fear.
+//
+// That takes 3 s by default. If both processes run anyway, the outdated process stops. Among older hosts, the process
+// that started later stops.
 func (j *Joiner) AwaitAlone(ctx context.Context) error {
 	if j.Identity.Fleet() == "" {
 		return nil

@@ -101,6 +101,9 @@ func New(e *env.Env, o Options) *Manager {
 // NewPins returns the table of pinned logs for an engine that ticks every rtt. A pin outlasts the pause between two
 // probes of a follower, each of which renews it. The table is made first, because the transport and the compactor use
 // it.
+//
+// Waiting inside the engine's SaveSnapshot would not work as a pin. That call does not know its follower, and would
+// keep only the leader's log. The wait would also hold a store snapshot, and block the stream to a second follower.
 func NewPins(rtt time.Duration) *logpin.Table {
 	return &logpin.Table{Lapse: 3*time.Second + probeTicks*rtt}
 }

@@ -44,6 +44,9 @@ var (
 
 // job brings one replica of this host up to date. Its phases are waiting, listing, swapping and replaying, or else
 // giving up.
+//
+// A heal builds a separate copy of the state, because the replica keeps applying entries during the fetch, and its old
+// blocks may be damaged. The replica then replays its own log from the fetched index.
 type job struct {
 	m    *Manager
 	log  *zap.Logger

@@ -33,6 +33,10 @@ type clockStart struct {
 
 // suspects compares the wall clock of a machine that has just booted with the recorded time. A clock that is behind the
 // record is wrong. If the clock is far ahead, either it is wrong, or the machine was off for that long.
+//
+// A clock that is behind is refused, because its messages would look old after the correction. A delayed publish is
+// refused while the clock is far ahead. By the wall clock, the delay would be too long by the clock's error. By the
+// shard's clock, the delay would end early.
 func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool) {
 	if s.recorded == 0 || boot >= clockSyncWait {
 		return false, false
@@ -41,6 +45,11 @@ func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool
 }
 
 // judgeAloneLocked decides whether to refuse or confirm the wall clock while no other host answers.
+//
+// A single server confirms its clock at once if the clock is at most rebootGap past the recorded time. Otherwise the
+// server waits until the clock is corrected, or the machine has been up for clockSyncWait. Delays and schedules are
+// therefore that much late after a long stop. A single server that lists other hosts waits for clockSyncWait from its
+// own start, because other clocks exist although it is still the catalog's only voter.
 func (c *Clock) judgeAloneLocked(wall int64, now, step time.Duration) (refused, confirmed bool) {
 	single, jumped := c.single(), step.Abs() > wallStep
 	if c.confirmed {

@@ -116,6 +116,8 @@ func (c *Clock) Wall() (queue.Stamp, error) {
 
 // Compared is Wall for operations that cannot be undone. It also fails until the clock was compared with another
 // host's.
+//
+// Schedules, SQS retention, move tasks and the removal of expired tokens use it.
 func (c *Clock) Compared() (queue.Stamp, error) {
 	t, err := c.now()
 	if t.uncompared {
@@ -176,6 +178,9 @@ func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
 }
 
 // readLocked reads the wall clock, compares it with the other hosts' clocks, and decides which time the host uses.
+//
+// The other hosts' last reported times are advanced by boot time, so a jump of this host's clock shows at the first
+// reading. A response that took over 400 ms counts only if there is no earlier response.
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
 	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed

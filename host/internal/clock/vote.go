@@ -28,6 +28,8 @@ const (
 )
 
 // AwaitCompared is Compared, but waits a few seconds for the first comparison after the host's start.
+//
+// A publish waits in this way, because a slow clock would shorten the message's life.
 func (c *Clock) AwaitCompared() (queue.Stamp, error) {
 	for {
 		if t, _ := c.now(); !t.uncompared || !c.hasOthers() || !c.mayWait(time.Now()) {
@@ -59,6 +61,10 @@ func hasMajority(others []time.Duration) bool {
 
 // possibleTimes returns the earliest and the latest time that may be right in a dispute. All values are offsets from
 // this host's wall clock. Times that a majority has confirmed earlier overrule wall clocks.
+//
+// A tie without a confirmed time has a price. If the latest clock was wrong, messages published during the tie live
+// longer and show the wrong time. If the earliest clock was wrong, its correction may end the delays and dedup windows
+// that began during the tie.
 func possibleTimes(others, confirmed []time.Duration) (earliest, latest time.Duration) {
 	if len(confirmed) == 0 {
 		return min(0, slices.Min(others)), max(0, slices.Max(others))

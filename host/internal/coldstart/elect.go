@@ -51,6 +51,8 @@ func (w *Waker) elect(ctx context.Context, p catalog.Placement, run *engine.Repl
 
 // yieldsTo reports whether a message shows that the replica need not campaign: it comes from a leader, or from a
 // candidate that the replica will vote for.
+//
+// A lagging replica that campaigned anyway would depose a live leader.
 func yieldsTo(m *raftpb.Message, term uint64, run *engine.Replica) bool {
 	if !asksForVote(m) {
 		return m.Term >= term && (m.Type == raftpb.Heartbeat || m.Type == raftpb.Replicate)

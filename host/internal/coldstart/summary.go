@@ -55,6 +55,9 @@ func (s *Summaries) Current() bool { return s.listed.Load() && !s.hasChanges() }
 
 // On reports whether idle shards go cold. That takes a host with more than ColdAbove replicas, and a catalog at
 // LevelCold, which shows that every host can wake a replica.
+//
+// While idle shards go cold, a new shard is not started until its first use. Its creation is then one catalog command,
+// and the claims of first starts are batched.
 func (s *Summaries) On() bool { return s.OnIn(s.cache.Catalog()) }
 
 // OnIn is On for a given view of the catalog.

@@ -174,6 +174,9 @@ func (d *CrashDetector) noteCrash(hostID uint64) {
 }
 
 // refusesAll reports whether both ports of a host refuse connections.
+//
+// A firewall that responds with resets makes a live host look crashed. A machine that vanishes refuses nothing. Its
+// loss is noticed after 1 s of silence, or after 500 ms if its connections broke.
 func (d *CrashDetector) refusesAll(ctx context.Context, hostID uint64) bool {
 	raft, peer, ok := d.roster.Book().Addresses(hostID)
 	return ok && d.refuses(ctx, raft) && d.refuses(ctx, peer)

@@ -113,6 +113,9 @@ func (t *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.Re
 // is needed because Raft's transfer is one message, which a replica ignores while it has committed entries to apply.
 // Under load that is nearly always so, and the old leader would refuse every proposal for an election timeout, and then
 // lead on.
+//
+// The engine would also drop the proposals that arrive during a transfer. Config.OnHandOver runs first, so that the
+// partition can finish its publishes and delay new ones (node/DESIGN.md#planned-stops).
 func (t *LeaderTransfer) PauseAndTransfer(
 	ctx context.Context, run *engine.Replica, to queue.ReplicaID, attempts int,
 ) error {
@@ -136,6 +139,8 @@ func (t *LeaderTransfer) PauseAndTransfer(
 
 // awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to
 // learn the commit index and apply the entries.
+//
+// All followers then have every entry, even a spare (package flow).
 func (t *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()

@@ -13,6 +13,8 @@ import (
 
 // engineNode returns dragonboat's private node struct of a running replica, by reflection. The value is not valid if
 // the replica has stopped.
+//
+// A new version of dragonboat must pass this file's tests.
 func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 	user, err := nh.GetNodeUser(shard)
 	if err != nil {

@@ -10,6 +10,7 @@ const (
 	// pieceBytes bounds the entries of one message. A larger entry travels alone.
 	pieceBytes = 256 << 10
 	// windowBytes is how much may be unacknowledged before no further piece is sent to a follower.
+	// Options.WindowPieces also limits the window, to 64 pieces, or to 16 in the profile many-shards.
 	windowBytes = 8 << 20
 )
 

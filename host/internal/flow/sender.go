@@ -129,6 +129,8 @@ func (s *Sender) scheduleLocked(f *follower, now time.Time) (gathers bool) {
 }
 
 // needlessLocked says whether a message is a plain heartbeat to a follower that has just taken entries.
+//
+// "Just" means within half a heartbeat interval. The entries have shown that the leader is alive.
 func (s *Sender) needlessLocked(m *raftpb.Message, now time.Time) bool {
 	if m.Type != raftpb.Heartbeat || m.Hint != 0 || m.HintHigh != 0 {
 		return false

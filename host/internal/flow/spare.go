@@ -53,6 +53,9 @@ func (f *follower) watch(grown bool, now time.Time) {
 }
 
 // gathersLocked reports whether a follower's entries wait. The timer then schedules the follower again.
+//
+// Entries that reach gatherBytes or follow a pause of busyWithin do not wait. Gathering would save little, and an idle
+// home should see new messages at once.
 func (s *Sender) gathersLocked(f *follower, now time.Time) bool {
 	g, sp := &f.gathering, &s.spares
 	patience, spare := s.spareLocked(f, now)
@@ -80,6 +83,10 @@ func (s *Sender) gathersLocked(f *follower, now time.Time) bool {
 }
 
 // spareLocked reports whether the shard commits as soon without f, and how long it may then take.
+//
+// A follower that has lately proposed or read is no spare, because a home delivers only what it has applied. A home
+// renews its lease by a read three times a second. An entry goes to the spares if it is still uncommitted after
+// leastPatience, or after twice the usual time. Later entries do too, until the quick follower responds.
 func (s *Sender) spareLocked(f *follower, now time.Time) (patience time.Duration, spare bool) {
 	if !f.gathering.busy || f.waitsForApply(now) || !f.level() || f.unsentBytes() >= gatherBytes {
 		return 0, false

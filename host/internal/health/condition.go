@@ -52,6 +52,8 @@ type Condition struct {
 	// The other fields are the contact of the judging host with this host. A host is in contact with itself.
 
 	// Heard says that the host's reports or answers arrive, directly or through a third host.
+	// Heard decides whose reports count: for leaders of other shards, format levels, standings, quota shares, clocks,
+	// the catalog's version and log compaction. It also decides which hosts a survey or a shutdown calls.
 	Heard bool
 	// Awaited says that the host is not heard, but the judging host has only just started.
 	Awaited bool
@@ -62,16 +64,29 @@ type Condition struct {
 }
 
 // Sick says whether the host runs, and should give its leaders and homes to a healthy host.
+//
+// Sick and Recovering decide the assignment of leaders and homes (node/internal/assign). Automatic repair and the
+// replacement of a voter of the catalog use Roster.Absent instead.
 func (c Condition) Sick() bool { return c.State != Healthy && c.State != Gone }
 
 // Works says whether the host is heard, and is not stalled. A stalled host counts for as little as a dead one.
+//
+// Works decides a publish's wait for copies, quorum states, strict queues, sleep, /health, /readyz, a shutdown's wait
+// for a copy, and rebalancing.
 func (c Condition) Works() bool { return c.Heard && c.State != Stalled }
 
 // Reachable says whether the host works, and Raft links it with the judging host.
+//
+// Reachable decides a leader's successor, the sources of a catch-up, the targets and steps of moves, and the serving
+// replica in a quarantine or dispute.
 func (c Condition) Reachable() bool { return c.Works() && c.Linked }
 
 // Up is Reachable, but takes an awaited host to work.
+//
+// Up decides whether a cold shard elects, wakes and stops.
 func (c Condition) Up() bool { return (c.Works() || c.Awaited) && c.Linked }
 
 // Down says whether the host should get no new replica: it is silent, stalled or cut off.
+//
+// Down decides the placement and the first election of new shards, and rebuilds.
 func (c Condition) Down() bool { return !c.Works() && !c.Awaited || c.State == CutOff }

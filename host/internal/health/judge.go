@@ -112,6 +112,8 @@ func pulsing(self uint64, host *Signals, fleet []Signals) bool {
 
 // usualDelay is the median delay of the other full hosts, the greater of two; -1 if none of them has measured. Only a
 // minority of the full hosts can be much slower than that.
+//
+// A witness writes too little for a comparison.
 func usualDelay(host uint64, fleet []Signals) time.Duration {
 	var delays []time.Duration
 	for _, s := range fleet {
@@ -127,6 +129,9 @@ func usualDelay(host uint64, fleet []Signals) time.Duration {
 }
 
 // judgeWork takes up a host's disk and engine. A host without a current report keeps its states while it runs.
+//
+// A state ends at the same threshold at which it begins, so that no host stays degraded at a speed that would not have
+// degraded it.
 func (j *Judge) judgeWork(r *record, s *Signals, now, step, usual time.Duration) {
 	if !r.running {
 		r.stalled, r.slowDisk = "", filter{}

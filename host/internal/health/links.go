@@ -48,6 +48,9 @@ func (j *Judge) judgeLinks(v *Verdict, now, step time.Duration, fleet []Signals)
 
 // hold is how long a link must be missed before it is cut. The ports of a host that starts or ends are not heard of in
 // the same moment, and that must not look like a cut. Reports are also late on a busy host, and pulses are not.
+//
+// A link is cut once both hosts have run for two silences, and the receiver has missed the sender for as long. A Raft
+// link needs only one silence if both hosts have run for startSilences.
 func (j *Judge) hold(link Link, began time.Duration) time.Duration {
 	started := max(j.records[link.From].since, j.records[link.To].since)
 	if link.Port == RaftPort && began-started >= startSilences*j.Silence {
@@ -58,6 +61,8 @@ func (j *Judge) hold(link Link, began time.Duration) time.Duration {
 
 // missedLinks lists the links between running hosts by which nothing arrives now, and gives v the relays. A link may
 // come twice.
+//
+// Pulses are expected only from a host whose reports have the field hearing, because an older host may send none.
 func (j *Judge) missedLinks(v *Verdict, fleet []Signals) (missed []Link) {
 	for _, from := range fleet {
 		for _, to := range fleet {

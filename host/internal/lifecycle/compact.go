@@ -35,6 +35,8 @@ var compactions = engine.NewSlot[compaction]()
 
 // Compactor truncates the replicas' Raft logs. This file limits each log's number of entries, and compact_bytes.go
 // limits the size of all logs together.
+//
+// A witness's log is never compacted, because a witness stores only one range of indexes for each term.
 type Compactor struct {
 	*env.Env
 	cfg    *Config

@@ -150,6 +150,8 @@ func (c *Compactor) beginCompaction(log *wal.Log, cut plannedCompaction) {
 // compactTo has the engine remove a replica's entries up to an index. Dragonboat compacts only with a new snapshot, and
 // only below that snapshot's index. An idle shard has no newer entry for such a snapshot, so the shard gets an empty
 // command first.
+//
+// That command needs a quorum, and wakes the shard once.
 func (c *Compactor) compactTo(ctx context.Context, run *engine.Replica, to uint64) error {
 	if run.Shard == catalog.ShardID {
 		return c.engine.SnapshotAndCompact(ctx, run.Shard, to)

@@ -23,6 +23,9 @@ const (
 
 // logLimits has a limit for each depth. A compaction of that depth begins when it could remove more bytes than the
 // limit.
+//
+// Each limit counts only the entries that may be removed at its depth. A log that is kept for a lagging replica would
+// otherwise trigger the compaction of all other shards at every check.
 type logLimits struct {
 	atDepth [compactionDepths]int64
 	// minGain is the number of removable bytes below which a shard is not worth a snapshot.
@@ -59,6 +62,8 @@ type plannedCompaction struct {
 // plan returns the compactions of the greatest depth whose limit is exceeded. They run together, so that one flush of
 // the store serves all, and whole segments become free. The compacted shards keep a quarter of the limit between them,
 // each in proportion to its log. Small logs are left alone as long as they sum to less than an eighth of the limit.
+//
+// The entries that stay also let a witness still find its entries.
 func (l logLimits) plan(logs []shardLog) (cuts []plannedCompaction) {
 	for depth := compactionDepths - 1; depth >= 0 && cuts == nil; depth-- {
 		var sum int64

@@ -270,6 +270,8 @@ func (r *Runner) StopAll() {
 const removeTimeout = 10 * time.Second
 
 // RemoveData removes what this host has of a stopped replica, from the log and from the store.
+//
+// That also removes the replica's damaged blocks from the store (queue/store/DESIGN.md#damage has the limits).
 func (r *Runner) RemoveData(ctx context.Context, key datadir.ReplicaKey, birth catalog.Birth) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()

@@ -11,6 +11,8 @@ package lineage
 import "github.com/tierq/tierq/host/peer/peerv1"
 
 // passed says whether a directory has been at a point of the same incarnation.
+//
+// A point includes the run, because a copy that runs in isolation soon has more batches than the original.
 func passed(l *peerv1.Lineage, p *peerv1.Point) bool {
 	if p.GetRun() < l.Floor {
 		return true

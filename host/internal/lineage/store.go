@@ -214,6 +214,9 @@ func (b *Store) seenLocked(hostID uint64) *peerv1.Point {
 
 // Follow remembers where another host's directory is now. It returns false, and changes nothing, if the lineage does
 // not pass the point that is remembered.
+//
+// The reports of such an outdated process are ignored. A copy that has replaced a frozen host thus keeps running, and
+// the original stops.
 func (b *Store) Follow(hostID uint64, l *peerv1.Lineage) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

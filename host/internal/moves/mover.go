@@ -61,6 +61,9 @@ type Shards interface {
 
 // Mover does this host's steps of the moves under way. Its fields are set once. Safe for concurrent use on different
 // shards.
+//
+// Leadership is not rebalanced while a shard has a move or lacks its target layout. The preferred leader changes with
+// each step, and a transfer fails during a membership change.
 type Mover struct {
 	Log       *zap.Logger
 	Roster    *fleetview.Roster

@@ -153,6 +153,10 @@ func (pl *Planner) silentFor(hostID uint64, d time.Duration) bool {
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of
 // wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack their layout. Of
 // many shards with one need, the list has those that run, and then some of the others.
+//
+// Lost and silent replicas come before drains, beginning with the shards that have the fewest copies. Shards with two
+// voters get their third voter first. The catalog's own shard adds new voters before it removes old voters. It gives no
+// failure domain a majority, and never stays at four voters.
 func (pl *Planner) Planned() []catalog.Planned { return pl.planned(pl.Roster.Catalog()) }
 
 func (pl *Planner) planned(v *catalog.View) []catalog.Planned {

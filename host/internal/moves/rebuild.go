@@ -41,6 +41,8 @@ func (pl *Planner) Rebuild(ctx context.Context, shard, hostID uint64) error {
 
 // checkCommandLevel refuses while a host may not understand catalog.Reseat. A host of an older version would stop its
 // replica of the catalog at that command.
+//
+// A rebuild and a change of the catalog's voters both need that command. A host stops counting after upgradeSilences.
 func (pl *Planner) checkCommandLevel(v *catalog.View) error {
 	if v.Level() > catalog.CommandLevel {
 		return nil // No such host can read this catalog.

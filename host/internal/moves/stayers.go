@@ -55,6 +55,9 @@ func (mv *Mover) mayLeave(ctx context.Context, p catalog.Placement, m catalog.Mo
 
 // mayGetWitness returns nil once the full replicas that stay tell the leader what they have on disk. A shard of full
 // replicas does without that, and would count one copy from the moment at which it has a witness.
+//
+// A witness and a full replica are exchanged in one move, so the new voter may share the old voter's failure domain.
+// Five voters shrink to three before a witness is added. No shard ever has two witnesses beside three full replicas.
 func (mv *Mover) mayGetWitness(p catalog.Placement, m catalog.Move) error {
 	if m.Widens() || !p.Reshapes(m) {
 		return nil

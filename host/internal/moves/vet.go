@@ -80,6 +80,10 @@ func (pl *Planner) unfit(v *catalog.View, m catalog.Planned) string {
 }
 
 // abortReason says why a move is to be given up; "" if the move may go on.
+//
+// A layout change is given up if a replica that must stay is lost, quarantined, disputed or long silent, because a
+// shard has only one move and may need a repair. A repair continues if its old replica's host returns. Undoing it would
+// be a second move, and a flapping host would cause many.
 func (pl *Planner) abortReason(v *catalog.View, m catalog.Move) string {
 	if m.Undo || m.Step >= catalog.MoveRemove && m.Step != catalog.MoveYield {
 		return ""

@@ -18,6 +18,10 @@ const settleSilences = 5
 
 // Watch knows for how long each host has been silent to the whole fleet. Every host keeps a watch, because any host may
 // lead the catalog next. Its fields are set once. Safe for concurrent use.
+//
+// All hosts use the longest RepairAfter that any host reports, so that the result does not depend on which host leads
+// the catalog. No repair becomes due within settleSilences after a long-silent host returns, because hosts return one
+// by one after a network partition.
 type Watch struct {
 	Roster *fleetview.Roster
 	// After returns the silence after which a host's repair is due; 0: never.

@@ -37,6 +37,9 @@ func (t *Table) Forbids(m catalog.Move) *code.Error {
 }
 
 // Stays says whether a replica is not on its way out of its shard, or has to serve on because no other replica may.
+//
+// A rebuild cannot be cancelled once its removal has begun. If all other full replicas are quarantined at that moment,
+// the old replica keeps serving, and the rebuild waits for a release.
 func (t *Table) Stays(shard uint64, id queue.ReplicaID) bool {
 	if !t.Roster.Catalog().Leaves(shard, id) || t.ServingSide(shard) == id || t.NeedsSound(shard, id) != nil {
 		return true

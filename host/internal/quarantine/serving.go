@@ -41,6 +41,10 @@ func (t *Table) Withholds(shard uint64, id queue.ReplicaID) bool {
 }
 
 // ServingSide returns the only replica that serves a disputed shard now; 0 if no running replica is disputed.
+//
+// The verdict names the side that serves. Another replica serves while that side is down, is leaving, or is farBehind.
+// The other sides are preferred to replicas outside the dispute. A side that needs compacted entries gets the serving
+// side's state, because it cannot get the acknowledged messages in any other way.
 func (t *Table) ServingSide(shard uint64) queue.ReplicaID {
 	all := t.Of(shard)
 	var newest peer.StandingReport
@@ -113,6 +117,9 @@ func (t *Table) appliedAt(shard, hostID uint64) (index uint64, known bool) {
 }
 
 // FirstInDispute returns the first entry that this host's replica can send, or 0 if the shard has no dispute.
+//
+// The leader reports this index, because a side that needs a compacted entry must not serve, however few entries it
+// lacks.
 func (t *Table) FirstInDispute(shard uint64) (first uint64) {
 	if slices.ContainsFunc(t.Of(shard), func(s peer.StandingReport) bool { return s.Disputed }) {
 		first, _ = t.Local.FirstIndex(shard) // 0 if the replica has stopped
@@ -159,6 +166,8 @@ func (t *Table) Stranded(shard uint64) bool {
 
 // Halted says whether a quarantine stops a whole shard: no sound full replica runs, or none can catch up without the
 // state of a quarantined leader.
+//
+// Only a release or a recovery helps in the second case.
 func (t *Table) Halted(shard uint64) bool {
 	all := t.Of(shard)
 	if !all.AnyQuarantined() {
@@ -170,6 +179,9 @@ func (t *Table) Halted(shard uint64) bool {
 
 // Hides says whether hosts of older versions are told that a withheld replica has stopped. Such hosts then give the
 // replica no homes, lead or readers. They must see the replica's vote while another marked replica is rebuilt.
+//
+// An older host knows no standings, and serves its own replica during a dispute. Reports to such a host show a replica
+// that awaits a rebuild as damaged.
 func (t *Table) Hides(shard uint64, withheld queue.ReplicaID) bool {
 	all := t.Of(shard)
 	if all.Of(withheld).Replica == 0 {

@@ -22,6 +22,9 @@ import (
 )
 
 // quickHeartbeat is the pause between two host heartbeats while a link may be losing packets.
+//
+// A lossy link is usually quick, but sometimes blocks a connection for seconds. Three heartbeats a second would show
+// that too late.
 const quickHeartbeat = 30 * time.Millisecond
 
 // Heartbeats sends one host heartbeat to each other host's Raft port in each report interval, in place of the Raft

@@ -29,6 +29,9 @@ const (
 // Quiescer lets idle shards sleep, and wakes them. Dragonboat quiesces every idle replica, whatever the state of its
 // shard, and does not wake it for a proposal or a lost leader. The Quiescer therefore mirrors each replica's idle timer
 // by watching its messages. It wakes a shard by a quorum read, which every voter counts as activity.
+//
+// Ticks are most of a sleeping replica's cost, so the default tick is 100 ms. The engine's reload interval stays at 200
+// ms, because a replica's start may wait for the next reload.
 type Quiescer struct {
 	*env.Env
 	engine    *engine.Engine

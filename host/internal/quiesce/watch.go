@@ -71,6 +71,9 @@ func (w *watcher) checkHosts() bool {
 
 // check wakes a replica that must not sleep, long before the engine would quiesce it. news says that the contact to
 // some host has changed.
+//
+// Idle replicas are checked once a second. While a shard must not sleep, its wake is repeated after each quarter of the
+// idle time.
 func (w *watcher) check(run *engine.Replica, news bool) {
 	if run.Witness || !w.Allowed(run.Shard) {
 		return
@@ -125,6 +128,9 @@ func (w *watcher) yields(run *engine.Replica) bool {
 
 // maySleep reports whether Raft has nothing to do in a shard, as far as this host can tell. The leader and a quorum
 // must be alive, and every replica on a live host must be up to date and able to sleep too.
+//
+// A replica must not sleep while it installs a snapshot. Falling asleep would wait for the install, and block a step
+// worker that other shards need.
 func (q *Quiescer) maySleep(run *engine.Replica) bool {
 	own := q.engine.OwnReport(run)
 	p, ok := q.roster.Placement(run.Shard)

@@ -158,6 +158,8 @@ func (s *IdleStopper) aboveSoftLimit() bool {
 
 // idleTime returns how long a replica must have applied nothing before it asks to stop. The time is shorter on a host
 // that runs many replicas, and longer for a shard that was woken soon after its last stop.
+//
+// Without the longer time, a queue that is used every few minutes would start and stop all day.
 func (s *IdleStopper) idleTime(shard uint64) time.Duration {
 	switch {
 	case s.nearMaxRunning():
@@ -219,6 +221,10 @@ func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touche
 
 // readiness returns whether a replica is busy, is willing to stop, or wants to stop. due is when its shard must run
 // again, or 0.
+//
+// A replica is busy while it has a lease, background work, a move or a standing. A shard's clock stops while the shard
+// is cold. A shard whose clock is ahead therefore keeps running while messages wait for a delay or a backoff, unless
+// its host is close to its limit of running replicas.
 func (s *IdleStopper) readiness(
 	p catalog.Placement, run *engine.Replica, touched time.Duration,
 ) (_ peer.Rest, due queue.Stamp) {
@@ -294,6 +300,10 @@ func (s *IdleStopper) hasShortLog(run *engine.Replica, rest peer.Rest) bool {
 // allAgree reports whether a leader may stop. Every other full replica that is up must be willing to stop at the
 // leader's last index, and some replica must want to stop. Each must also be able to hear of the stop, or it would
 // campaign.
+//
+// A host heartbeat announces the stop if the leader cannot reach a follower's peer port. If that follower is on an
+// older host, the leader keeps running. A shard does not wait for a host that is down, because the number of running
+// replicas must not depend on that host's return.
 func (s *IdleStopper) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 	wanted := own.Rest == peer.RestWanted
 	for _, r := range p.Replicas {

@@ -116,6 +116,8 @@ func (s *Storage) suspectLog(damage error) {
 
 // giveUpLog records all replicas as lost, and moves the log aside. The losses are durable first, so that after a crash
 // at any step no replica starts with an empty log.
+//
+// An unfinished claim gets a new nonce, because an older copy of the journal may not show that the replica has started.
 func (r *logRecovery) giveUpLog(cause error) error {
 	used := len(r.Journal.Begun()) > 0
 	if err := r.mayGiveUpLog(cause, used); err != nil {

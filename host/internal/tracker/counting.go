@@ -15,6 +15,8 @@ import (
 
 // needsReports reports whether the followers of a shard must report their durable index. That is so if the shard has a
 // witness, or began with one replica.
+//
+// In a shard that began with one replica, a quorum may hold only one copy, and a running replica never stops reporting.
 func needsReports(p catalog.Placement) bool {
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, isPlacedWitness)
 }
@@ -55,6 +57,9 @@ func (t *Tracker) StartReports(p catalog.Placement) {
 
 // CountCopies starts or ends the reports of a shard without a witness, when one of its replicas enters or leaves
 // quarantine. A quarantined replica still votes but is no copy, so a commit no longer proves two copies.
+//
+// A leader on an older host always counts two copies in such a shard. A follower on an older host counts as no copy
+// during a quarantine.
 func (t *Tracker) CountCopies(run *engine.Replica) {
 	r, all := reporting.Of(run), t.standings.Of(run.Shard)
 	if counting := all.AnyQuarantined(); r.counting.Swap(counting) != counting && !r.hasWitness.Load() {

@@ -116,6 +116,8 @@ func (t *Tracker) attachPiggyback(m *raftpb.Message) {
 }
 
 // readsPiggyback reports whether a leader has shown that it reads this replica's piggybacked reports.
+//
+// The follower may then batch its reports by the peer API for 20 ms.
 func readsPiggyback(run *engine.Replica, leader queue.ReplicaID) bool {
 	return reporting.Of(run).piggybackLeader.Load() == uint64(leader)
 }

@@ -232,6 +232,8 @@ func (t *Tracker) DropReplica(shard, replica uint64) {
 }
 
 // SetStandings replaces the standings of all shards. A quarantined replica does not count as a copy.
+//
+// The witness still waits for a quarantined replica, so that the replica can lead after a release.
 func (t *Tracker) SetStandings(table map[uint64]quarantine.Shard) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

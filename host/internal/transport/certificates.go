@@ -9,6 +9,9 @@ import (
 )
 
 // Certificates checks that the TLS certificate at the other end of a connection belongs to the expected host.
+//
+// A certificate names its host by a URI, because hosts on one machine share names and addresses. Any host of the fleet
+// may send snapshot chunks, because chunks name no host.
 type Certificates struct {
 	cache          *fleetview.Cache
 	requireHostIDs bool

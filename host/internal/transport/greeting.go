@@ -9,6 +9,9 @@ import (
 
 // greeting begins each connection for Raft messages with a host heartbeat. Raft's messages name replicas and no host,
 // so only that heartbeat lets a receiver see that the connection was dialled for another host.
+//
+// The heartbeat is left out if two hosts have the same address, because a new host may have the address of the host
+// that it replaces.
 type greeting struct {
 	raftio.ITransport
 	hostAt    func(address string) (hostID uint64, ok bool)

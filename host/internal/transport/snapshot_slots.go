@@ -13,6 +13,9 @@ const slotStall = 2 * time.Second
 
 // snapshotSlots is a semaphore that bounds the memory of outgoing snapshots. Dragonboat buffers up to 14 MiB of each. A
 // snapshot takes one slot while it is read from the store, and one while it is sent. Safe for concurrent use.
+//
+// The number of snapshot workers depends on the host's memory, and there are half as many slots. A host also receives
+// half as many snapshots at once as it has workers, but at least eight.
 type snapshotSlots struct {
 	most  int
 	freed *task.Broadcast
