@@ -57,6 +57,9 @@ func (e *enqueuer) dedupWindow(p *Publish) Stamp {
 func (e *enqueuer) lacksGroup(p *Publish) bool { return p.Only != "" && e.s.names[p.Only] == 0 }
 
 // keepFor leaves a new message to one group.
+//
+// If the group has a filter, the message gets an empty retry state, because filters never exclude a message with retry
+// state.
 func (e *enqueuer) keepFor(only GroupID, a Address) {
 	for _, id := range e.liveGroups() {
 		switch g := e.group(id); {

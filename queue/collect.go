@@ -82,6 +82,10 @@ func (t *tx) endSetUp() {
 }
 
 // mayBeFinished notes addresses whose messages may have lost their last group.
+//
+// An Ack deletes a parked message itself. From format level 8, a dense Ack leaves parked messages other than dead
+// letters to collection. A dense Ack has at least 64 addresses, and at least one for each bucket that it spans. Delayed
+// messages are acked in time order, so each deletion would need a seek, whereas collection works in address order.
 func (t *tx) mayBeFinished(first, last Address) {
 	if m := &t.meta; m.FormatLevel >= LevelCollect && m.Options.Mode == ModeWork {
 		m.unchecked.add(first, last)
@@ -119,6 +123,10 @@ func (t *tx) collect(to Address) {
 //
 // Only a command that may drop evicts for its own messages. Any other may yet be refused, so the next command evicts
 // for what was stored.
+//
+// The Enqueue returns BACKPRESSURE if maxRoomSteps steps free too little and more remains to be collected.
+//
+// An Enqueue evicts unmatched messages if it lacks space, or if housekeeping is 8 MiB behind.
 func (t *tx) collectForRoom(messages, bytes uint64, drops bool) bool {
 	var coming reserve
 	if drops {
@@ -174,6 +182,8 @@ func (t *tx) removeFinished(list []finished) {
 
 // WantedUsage is Usage without the messages that every group has finished and that are still stored. The call reads
 // those messages, at most as many as an Enqueue would.
+//
+// The byte quota calls WantedUsage before it refuses a publish.
 func (s *QueueStateMachine) WantedUsage() (u Usage, err error) {
 	defer recoverFault(&err)
 	s.mu.RLock()

@@ -31,6 +31,8 @@ var bloomBytes atomic.Int64
 //
 // A Bloom filter cannot forget, so a full one is replaced. The next one reads the stored ids in order of hash, a few
 // in each Enqueue, and answers for the hashes that it has passed.
+//
+// A store read for each id would cost more than the publish. The filter takes up to 3.2 bytes an id.
 type dedupFilter struct {
 	whole, next *bloom
 	scanned     uint64 // next has the stored ids whose hash begins below

@@ -12,6 +12,9 @@ import (
 // Every stored message with a time to live lies in a piece that is due when the message's life ends, or earlier. Apply
 // makes one piece for each bucket, and a look cuts a piece into smaller ones. The messages that were stored before Open
 // are one unread piece.
+//
+// If a lease or a dead letter has kept a message from expiring, its piece is read again after a command changes that
+// piece. The index takes 40 bytes for each piece.
 type expiryIndex struct {
 	mu      sync.Mutex
 	pieces  []piece // disjoint and ascending

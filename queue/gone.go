@@ -45,6 +45,9 @@ func (t *tx) earliest() Address {
 func (m *metaValue) unmapped() bool { return m.FormatLevel >= LevelLife && m.mapped < m.Line }
 
 // mapGone takes one step: it adds the addresses between the next parked messages to the gone set.
+//
+// Each parked message can cost one range. If housekeeping has not recorded all gaps yet, a new group's own command
+// records the rest.
 func (t *tx) mapGone() {
 	m := &t.meta
 	if !m.unmapped() {

@@ -33,6 +33,10 @@ func (n *nearRanges) search(a Address) int {
 }
 
 // nearLanes has the near ranges of every lane. A copy shares all lists until it owns them.
+//
+// For each group and lane, memory holds the next unfinished address and a bounded number of finished ranges. A group
+// takes about 6 KiB, plus up to 128 KiB of recent ranges. After acks in random order, a shard caches up to 2 MiB of
+// further ranges for its groups and its gone set.
 type nearLanes struct {
 	all   *[lanes]nearRanges // nil while it is empty
 	owned uint64             // the lanes whose list is this copy's own, a bit each

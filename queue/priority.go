@@ -14,6 +14,10 @@ const priorityFormat = 1
 
 // priorityBits has a bit for each address of a bucket that was published with one priority above 0. Nothing clears a
 // bit: the record goes with the bucket's count record.
+//
+// An Enqueue reads and writes up to 512 bytes for each of its priorities. An unused priority costs no read, because the
+// meta record has each priority's last address. The delayed index stays in time order, and stores the priority as its
+// value. A reader of one priority therefore skips the other entries without reading their messages.
 type priorityBits [bucketSize / 8]byte
 
 func (b *priorityBits) set(a Address) { b[a%bucketSize/8] |= 1 << (a % 8) }

@@ -64,6 +64,8 @@ func (t *tx) addRun(s *Schedule, a Address) {
 }
 
 // findRuns returns a schedule's pending runs among the newest messages.
+//
+// An index of runs would need no bounds on this search, but would slow every removal.
 func (t *tx) findRuns(name string) []Address {
 	runs := append(t.findRunsIn(kindMessage, t.meta.Line, name), t.findRunsIn(kindParked, 0, name)...)
 	slices.Sort(runs)

@@ -64,6 +64,9 @@ type Options struct {
 // gone; (11) an unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no
 // other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants; (15) meta counts
 // the entries of the unmatched index, and each has a stored message; (16) token buckets agree with their indexes.
+//
+// Only deleteMessage, takeInPlace, takeParked and removeFinished delete messages. Only finisher.finish,
+// expirer.exported, expirer.remove, finishFor, keepFor and dropFor finish them.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options
@@ -221,6 +224,13 @@ func loadGroups(r store.Reader) (map[GroupID]*group, []GroupID, map[string]Group
 // An index at or below the applied one changes nothing and gives code.Unknown. A refusal is a result. Errors: a
 // *PoisonError, or a failure of the store; after either nothing was applied, and every later call fails too.
 // The command is not kept.
+//
+// A command reads its own writes through an indexed Pebble batch. A plain Enqueue within the queue's limits uses a
+// cheaper, unindexed batch.
+//
+// New records use the command's stamp if the shard's clock lags (tx.now). Messages' stamps rise with their addresses,
+// unless a proposer's clock goes back during such a lag, or a Publish.Latest proves wrong. A start or search by time is
+// then off by that difference.
 func (s *QueueStateMachine) Apply(index Index, cmd []byte) (result Result, err error) {
 	s.last = Applied{}
 	if index <= s.meta.Applied {

@@ -144,6 +144,9 @@ func (m *metaValue) countEntry(a Address, v unmatchedEntry, sign int) {
 }
 
 // keepUnmatched indexes a stored message that has no entry. It returns false if eviction has passed the address.
+//
+// If all groups have filters, the Enqueue tests each message until one group matches. An unmatched message then counts
+// against no limit, and a later change of filters cannot hide it. The sift indexes the remaining messages.
 func (t *tx) keepUnmatched(a Address, h *messageHead) bool {
 	m := &t.meta
 	v := unmatchedEntry{letter: h.producer.Kind == ProducerOutbox || h.flags&messageDied != 0, size: h.size,
@@ -157,6 +160,9 @@ func (t *tx) keepUnmatched(a Address, h *messageHead) bool {
 }
 
 // unindex removes the entry of a message, if it has one.
+//
+// The sift removes the entry if a group matches the message later. A group without a filter removes all entries above
+// its start at once.
 func (t *tx) unindex(a Address) {
 	if v, ok := t.unmatchedAt(a); ok {
 		t.b.Delete(appendUnmatchedKey(t.key[:0], a))

@@ -48,6 +48,10 @@ func (o *AuditOptions) EnsureDefaults() {
 
 // Auditor runs anti-entropy on one full host (DESIGN.md). It digests the host's checkpoints, compares the replicas of
 // the shards that the host leads, and scrubs the host's replicas. Safe for concurrent use.
+//
+// A host runs one scheduled round and two rounds on demand. A round on demand tries up to three checkpoints.
+//
+// A digest takes 40 bytes of memory for each bucket of messages.
 type Auditor struct {
 	opts    AuditOptions
 	host    Host

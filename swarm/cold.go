@@ -24,6 +24,8 @@ type ColdHost interface {
 
 // Woke is Started for a replica that goes on where it went cold. The sweeps have that replica on their schedule, so it
 // needs no round of its own. Woke does not block.
+//
+// Waking starts no round even after an upgrade.
 func (a *Auditor) Woke(shard uint64, own Replica) {
 	a.records.start(shard, own.ID, func(r *record) {
 		r.Version, r.Index, r.Checkpoint, r.Recovery = a.opts.Version, own.Applied, own.Checkpoint, own.Recovery
@@ -49,6 +51,11 @@ func (a *Auditor) hasLeft(shard uint64) bool {
 }
 
 // coldComparer compares cold replicas without a log entry, and leaves every difference to a round.
+//
+// If the indexes differ, or no other host is up, the shard waits for the next sweep.
+//
+// A sweep also starts the due round or scrub of a running replica. A replica that often goes cold would otherwise never
+// reach its own due time.
 type coldComparer struct {
 	*Auditor
 	retries map[uint64]retry // by shard, for the records that want a comparison
@@ -78,6 +85,10 @@ func (c coldComparer) visit(ctx context.Context, shard uint64) {
 }
 
 // runWanted compares the replicas that went cold while they waited for a round.
+//
+// A replica that goes cold keeps its anti-entropy record only if a verdict depends on the record, or if a round is
+// pending. Such a replica is compared at once, and then with exponential backoff. For any other cold replica, the host
+// keeps two timestamps in memory.
 func (c coldComparer) runWanted(ctx context.Context) {
 	for shard := range c.retries {
 		if !c.records.get(shard).waits() {

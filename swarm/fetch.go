@@ -70,6 +70,13 @@ type Fetched struct {
 }
 
 // Fetcher gathers states from other hosts (DESIGN.md#fetch). Safe for concurrent use.
+//
+// A busy source or an older host is not faulty. A fetch fails if no source is left, if all sources are busy for 10 s,
+// or after eight listings.
+//
+// A host has one rate limit for the data that it fetches and copies. Each round trip brings one list, which covers 1
+// MiB. That limits the speed on a long link. A fetch buffers 4 MiB of records or one list with a larger message, plus
+// the keys that a merge will delete.
 type Fetcher struct {
 	opts       FetchOptions
 	pacer      *pacer

@@ -25,6 +25,8 @@ type supplier struct {
 }
 
 // roster shares the reads of a fetch among its sources.
+//
+// The leader serves at most half of the bytes while another source is available, so a slow follower slows the fetch.
 type roster struct {
 	mu    sync.Mutex
 	known []*supplier

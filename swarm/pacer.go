@@ -20,6 +20,9 @@ const (
 )
 
 // pacer shares one rate among reads. The read of the lowest rank gets all of the rate.
+//
+// The smallest state is read first, and scrubs come last. All hosts then choose the same order, and a large state
+// delays no small state.
 type pacer struct {
 	limiter *rate.Limiter
 	total   atomic.Uint64

@@ -11,6 +11,9 @@ import (
 
 const (
 	// maxSnapshots bounds the snapshots that a host holds for rounds.
+	//
+	// A host also keeps one snapshot for each scrub or comparison of a cold replica. Each snapshot lasts at most
+	// snapshot_hold.
 	maxSnapshots = 4
 	// A round calls its replicas each keepEvery. A proof without a call for evictAfter gives way to a new proof, and
 	// after abandonAfter the proof is dropped.

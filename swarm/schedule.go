@@ -84,6 +84,9 @@ func (a *Auditor) suspectLeft(last Report) bool {
 }
 
 // runDueRounds runs the due rounds of the shards that this host leads, one after the other.
+//
+// While rounds leave out a reachable replica, the pause between them doubles, up to the configured interval. No round
+// is scheduled while fewer than two replicas can be asked.
 func (a *Auditor) runDueRounds(ctx context.Context) {
 	for _, shard := range a.records.shards() {
 		if ctx.Err() == nil && a.roundIsDue(shard) {

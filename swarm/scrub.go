@@ -19,6 +19,9 @@ const (
 )
 
 // scrubber reads the host's replicas from the medium, one after the other. It needs no other host and no log entry.
+//
+// A scrub validates the pairs if no round has read them in half a scrub interval. A wrong checksum is reported as
+// damage. An idle replica whose root has changed asks for a round.
 type scrubber struct {
 	*Auditor
 	failed map[uint64]time.Time // by shard

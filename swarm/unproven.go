@@ -17,6 +17,9 @@ const (
 )
 
 // proveFetched runs the rounds that unproven replicas wait for, one after the other, until ctx ends.
+//
+// An unproven replica ignores a round that did not use its digest, because that round may have judged the replica's
+// earlier state.
 func (a *Auditor) proveFetched(ctx context.Context) {
 	type rest struct {
 		since  time.Time

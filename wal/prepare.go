@@ -19,6 +19,9 @@ const (
 	maxSegmentBytes = 2 << 30
 	// busyBytesPerSecond is the rate of writing above which new files are not filled with zeros: the log's own fsyncs would wait
 	// behind them more than they gain.
+	//
+	// Such files are only preallocated. Busy CPUs can reverse that gain. Run "go test ./wal -run TestComparisonRatios
+	// -wal.ratios 2m -wal.bytes 256" before you change the threshold.
 	busyBytesPerSecond = 4 << 20
 	// quickFill is a segment's life below which the next one is twice as large; four times, below a fifth of it.
 	quickFill = 500 * time.Millisecond

@@ -20,6 +20,8 @@ const (
 	// the request, and the caller needs the rest of its time for the other way.
 	upgradeTime = 500 * time.Millisecond
 	// declinedFor is how long no upgrade is tried after one has failed.
+	//
+	// Older hosts and many proxies do not support the upgrade.
 	declinedFor = 5 * time.Minute
 )
 

@@ -18,6 +18,8 @@ import (
 )
 
 // lingerTime is how long a client may take to read the end of its response. An earlier close could destroy that end.
+//
+// Closing with unread requests would reset the connection.
 const lingerTime = 5 * time.Second
 
 // Server takes over the connections of calls that ask for it. Set the fields before the first request.

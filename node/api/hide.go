@@ -23,6 +23,8 @@ const HiddenQueue = "(hidden)"
 const grantsHeader = "Tierq-Grants"
 
 // wordsOtherQueues holds the calls whose sentences can name another queue than the request does.
+//
+// These calls carry the grants when they are forwarded. The monitor caches findings by tenant and grants.
 var wordsOtherQueues = map[string]bool{
 	tierqv1connect.AdminServiceExplainGroupProcedure:   true,
 	tierqv1connect.AdminServiceConfigureGroupProcedure: true,

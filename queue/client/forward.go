@@ -13,6 +13,9 @@ const (
 	forwardFor = time.Minute
 	// homePatience is how long a home that has answered before may be unreachable and still be named. The fleet
 	// replaces a dead home sooner, so a longer time points to the network between this client and the home.
+	//
+	// Without this wait, every failover would leave streams forwarded. A home that responds too late for Receive causes
+	// forwarding at once, because its partition would otherwise starve.
 	homePatience = 2 * time.Second
 )
 

@@ -32,6 +32,9 @@ var errUnsent = errors.New("the stream had ended")
 //  1. A request that add has taken gets its callback once, unless withdraw returns true for it.
 //  2. A request without a number has not left the process.
 //  3. Callbacks run without mu, which is below the locks of the streams.
+//
+// A batch's first try needs no goroutine, context or timer. On a lean connection, the caller even writes a small
+// request itself if all earlier requests are answered. Such a write cannot block.
 type pipe struct {
 	host *hostPipes
 	key  streamKey // zero: all partitions share the pipe

@@ -38,6 +38,9 @@ const (
 )
 
 // patience is how old the last request in flight is when nothing waits for an answer any more.
+//
+// A request is sent without waiting if it has fillMessages or fillBytes, or cannot grow. A request is also sent once
+// its predecessor is older than both leastPatience and four times the usual response time.
 func (f *fill) patience() time.Duration {
 	return max(leastPatience, 4*(min(f.served, mostServed)+f.way))
 }

@@ -9,6 +9,9 @@ import (
 // pace decides how far a consumer fetches ahead of its handlers: as many messages as they finish in Ahead, at least one for
 // each handler and at most MaxInFlight. What has waited for twice that, because a handler got stuck or slow, is given back, so
 // that no message waits behind one handler while another consumer has nothing to do. Without Ahead it is always MaxInFlight.
+//
+// A new consumer takes one message for each handler, and stuck handlers do not count. A window that the program sets is
+// used in full, unless Ahead is set too.
 type pace struct {
 	l     *consumer
 	wake  chan struct{}
@@ -93,6 +96,8 @@ func (p *pace) end(handler int) {
 }
 
 // quick says whether a handler usually takes less than d.
+//
+// Handlers that take less than 0.5 ms collect their acks for up to 1 ms, so that one commit frees all their keys.
 func (p *pace) quick(d time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

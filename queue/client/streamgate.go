@@ -27,6 +27,8 @@ var errStreamsHeld = errors.New("a proxy holds each request back until its end")
 // A probe is a stream with an unknown compression. A host refuses it without reading the body, and in the form of a
 // streamed response, which Go's proxies pass on at once. If the probe is answered without a body, but not with a body
 // that stays open, streams are held. A host that hangs answers neither, and so is not taken for such a proxy.
+//
+// The client also probes whether a port without TLS speaks HTTP/2 (dial.go). Each check costs a round trip.
 type streamGate struct {
 	c    *Client
 	next http.RoundTripper

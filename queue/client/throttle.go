@@ -8,6 +8,9 @@ import (
 
 // throttle limits a stream's batches in flight after BACKPRESSURE, because every try carries a whole batch to a host
 // that has too much already. The stream's lock guards it, and the zero value sets no limit.
+//
+// Each partition slows down on its own, so an overloaded host delays no partition of another host. The price is one
+// retried batch for each refused partition.
 type throttle struct {
 	window   int           // batches that may be in flight; 0: no limit
 	finished chan struct{} // closed when a batch leaves the flight; nil while nobody waits for that

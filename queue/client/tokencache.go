@@ -30,6 +30,8 @@ type tokenNumber uint64
 // Invariants:
 //  1. Only a different token replaces the token. A refusal does not, because the refusing host may be behind.
 //  2. At most one question is open, and the next one begins at least gap after its answer.
+//
+// Each request remembers the number of its token, so all refusals of one token share one call to the source.
 type tokenCache struct {
 	c        *Client
 	source   TokenSource // nil: the token is fixed

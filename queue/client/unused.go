@@ -9,6 +9,9 @@ import (
 const unusedFor = 25 * time.Hour
 
 // unusedQueues lets a client forget queues, because a client does not hear of a deletion. Guarded by Client.mu.
+//
+// When the client first uses a queue, it forgets the queues that have been unused for a day or two. A client with a
+// fixed producer id keeps their seqs, because that client cannot start a new epoch.
 type unusedQueues struct {
 	looked    time.Time
 	nextEpoch uint64 // above those of all forgotten streams, so that a new stream never repeats a seq

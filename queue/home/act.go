@@ -10,6 +10,13 @@ import (
 )
 
 // Act is what an operator does with a message that is neither finished nor dead.
+//
+// An act loads untracked messages into the ledger. A retried message stays tracked, because a cursor may already have
+// passed it.
+//
+// With key order, removing one page would unblock the first message of the next page. Most acts therefore go backwards.
+// An act that must go forwards closes its keys until its last page. That state is only in memory, and ends with the
+// home.
 type Act uint8
 
 // The acts. ActRemove needs a shard at queue.LevelLimits.

@@ -83,6 +83,10 @@ type Options struct {
 }
 
 // ReceiveRequest asks for messages.
+//
+// A receive without a wait still waits up to two thirds of a second for the home lease, if a message is ready. A
+// receive with min_index also waits for a new home. If its time runs out, that receive gets UNAVAILABLE instead of an
+// empty response (G3).
 type ReceiveRequest struct {
 	// Max bounds the messages: 0 means 1, at most MaxReceive.
 	Max int

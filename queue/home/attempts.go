@@ -30,6 +30,9 @@ func (l *Ledger) exhausts(failures uint32) bool {
 
 // spent says whether the next receive makes a dead letter of a message. The stored count and the present configuration
 // decide, so the answer is the same at every home.
+//
+// The last failure is stored like any other, so no extra state is needed. The receive that picks a spent message
+// proposes the dead letter, and picks the next message.
 func (l *Ledger) spent(e *entry) bool { return l.cfg.DeadAtReceive && l.exhausts(e.attempts) }
 
 // bury begins to make a dead letter of a picked message that is spent. An ack that comes from here on is too late.
@@ -42,6 +45,9 @@ func (l *Ledger) bury(e *entry, now time.Duration) {
 
 // prompt says whether a receive without a wait still waits for failures that are being recorded. It does in a group
 // with an option of dispatch, whose consumers expect a message back as soon as its lease has ended.
+//
+// The receive waits up to two thirds of a second, and only for an expired lease without a backoff. DeadAtReceive and
+// Fair are such options.
 func (l *Ledger) prompt() bool { return l.cfg.Level() >= queue.LevelDispatch }
 
 // openOps is Expire entries, oldest first, that may be unresolved.

@@ -219,6 +219,11 @@ func (t *limiter) unsavedKeys() []flowKey {
 
 // exportFor returns the buckets that a command carries: those of its messages' keys, and the group's. A bucket goes
 // with every such command until apply has answered one, so a confirmed settle never precedes its tokens.
+//
+// A stored bucket has a version, because refunds and lifts lower it, and commands can arrive late. For the same reason,
+// a lifted hold keeps its record until its original end.
+//
+// Above 65,536 keys, short rates are stored too.
 func (t *limiter) exportFor(ops []*op, at moment) []queue.TokenBucket {
 	if len(t.keys) == 0 && t.group.unsaved == 0 {
 		return nil

@@ -25,6 +25,11 @@ func (k *Keeper) Ack(ctx context.Context, group string, receipts []string) ([]It
 }
 
 // AckPatiently is Ack for callers of whom nobody waits for the answer: it may come up to ackPause later, with those of other acks.
+//
+// A client that waited for each deferred ack would finish only 20 messages a second. Deferred acks join the command of
+// any ordinary ack, and survive the end of their stream. No ack is deferred if deliveries may depend on it. That is the
+// case with key order, with a limit per consumer, at half of the group's or key's in-flight limit, and with 32 settles
+// in flight on the stream.
 func (k *Keeper) AckPatiently(ctx context.Context, group string, receipts []string) ([]ItemResult, error) {
 	return k.AckWith(ctx, group, receipts, AckOptions{Patient: true})
 }
@@ -152,6 +157,8 @@ func (k *Keeper) settleAs(ctx context.Context, s *settlement, name string, n int
 // arrive brings a group up to what a call needs that names leases. A call that comes while the group is being moved
 // waits for the outcome. One that names a recorded lease waits for the ledger, which then knows it: for this process's
 // first read of the log if its state may be old, and for the epoch.
+//
+// The call does not wait for the end of the old home lease.
 func (g *group) arrive(ctx context.Context, rs []Receipt) error {
 	if g.moving {
 		if err := g.awaitOr(ctx, false, func() (bool, error) { return !g.moving, nil }); err != nil {

@@ -55,6 +55,9 @@ type Claimed struct {
 //
 // After DeadlineExceeded and QuorumLost, Effect Maybe, messages may have been claimed and given back at once, or be
 // claimed later: they are then ready for everybody.
+//
+// A claim keeps key order, and obeys only the claimer's own limit. If the claimer has gone, the message becomes ready,
+// and the attempt still counts.
 func (k *Keeper) ClaimIdle(ctx context.Context, group string, req ClaimRequest) (Claimed, error) {
 	if err := req.check(); err != nil {
 		return Claimed{}, err

@@ -155,6 +155,8 @@ func (l *Ledger) admitAside(a *aside, d *queue.Deliverable, now time.Duration, s
 
 // setAside takes a picked message of a noisy or closed key. A message that was only read ahead goes behind the key's
 // backlog. Any other stays tracked while the ledger has room, because a late ack needs its entry.
+//
+// Beyond half of the look-ahead, retries join the backlog too.
 func (l *Ledger) setAside(e *entry, readAhead bool, now time.Duration) {
 	lv := l.levelOf(e)
 	a := l.flows.asideOf(e.flow, lv)

@@ -32,6 +32,9 @@ type flow struct {
 }
 
 // aside is the ready messages of a noisy or closed key at one level.
+//
+// A noisy key tracks one page, or as many messages as its limits allow. The rest goes into two backlogs: one for
+// delayed messages that are due, and one for all others.
 type aside struct {
 	flow    *flow
 	level   *level

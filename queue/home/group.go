@@ -208,6 +208,8 @@ func (g *group) grant(r Read) {
 
 // serve hands out what is ready to the waiters, first come first served, and returns when to look again, if only
 // time has to pass.
+//
+// A throttled receive does not renew the home lease, so the shard can sleep.
 func (g *group) serve() (again time.Duration) {
 	defer g.note()
 	if g.waiters.n == 0 && g.wanted == 0 {
@@ -380,6 +382,8 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 
 // orderIsOutdated says whether the ledger was built before the shard had its options, and so lacks key order. The
 // options precede the first message, so one look at the first hand-out is enough.
+//
+// A consumer may reach a new partition before the queue's options do. The ledger is then rebuilt.
 func (g *group) orderIsOutdated() bool {
 	if g.led.orderChecked {
 		return false

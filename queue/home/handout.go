@@ -269,6 +269,9 @@ const ranOut = "lease ran out"
 
 // runOut starts to record the leases whose time is over; not while this host's clock is refused (stamp 0), since their
 // backoff could not be made absolute.
+//
+// An overdue lease counts an attempt, unless its ack arrives first. The backoff counts from the lease's end, even if
+// the home notices later.
 func (l *Ledger) runOut(now time.Duration, stamp queue.Stamp) {
 	if stamp == 0 {
 		return

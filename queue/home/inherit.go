@@ -12,6 +12,8 @@ const inheritGrace = 5 * time.Second
 
 // inherited is the recorded leases of a group whose home has no ledger, because nobody has called since a move or a
 // restart. Figures show these leases, and the first one that runs out makes the home build its ledger.
+//
+// Expired leases take effect only after inheritGrace, so an ack that has waited for a restart comes first.
 type inherited struct {
 	leases []queue.Deliverable
 	epoch  queue.Epoch   // 0 while the replica may still replay its log

@@ -10,6 +10,8 @@ import (
 
 // level is the waiting messages of one priority, and the two cursors that find more of them. A ledger has a level for
 // each priority that its queue has used. With key order it has only level 0.
+//
+// Priority 0 scans all messages, and skips those of other priorities.
 type level struct {
 	priority uint8
 

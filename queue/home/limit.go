@@ -38,6 +38,9 @@ func (l *Ledger) keyWaits(e *entry) bool {
 }
 
 // reopen gives the keys whose time has come back to their levels; with never, all keys.
+//
+// A closed key waits in a heap, sorted by opening time. The key becomes a candidate again at that time, when a lease
+// ends, or when a limit changes.
 func (l *Ledger) reopen(now time.Duration) {
 	if now == never {
 		for _, lv := range l.levels.inOrder {
@@ -68,6 +71,8 @@ func (l *Ledger) nextKeyOpens() time.Duration {
 }
 
 // refund returns the tokens of a lease that has reached no consumer. A claimed or inherited lease has spent none.
+//
+// Forwarded polls return their surplus as unsent, and would otherwise waste most tokens.
 func (l *Ledger) refund(e *entry, now time.Duration) {
 	if e.paid {
 		e.paid = false

@@ -37,6 +37,9 @@ func (l *Ledger) enchain(e *entry, key []byte, unmet bool) {
 
 // advance moves a redriven entry before the later messages of its key that only wait. near is the entry that was
 // advanced just before, or nil; it spares a walk through a long chain.
+//
+// If an operator made the message a dead letter, earlier messages of its key may still be unread. The redriven message
+// then waits for the scan, or joins its key's backlog.
 func (l *Ledger) advance(e, near *entry) {
 	c, before := e.chain, e
 	if near != nil && near.address < e.address && c.unmet == nil {

@@ -182,6 +182,8 @@ func (l *Ledger) recordAtEnd(o *op, refusal code.Code, decisive bool) ItemResult
 }
 
 // movedOr is NotOwner for a lease that apply has a record of: its receipt is good at the group's new home.
+//
+// If the epoch ends before an ack takes effect, the ack gets NOT_OWNER for a recorded lease, and STALE_OWNER otherwise.
 func (l *Ledger) movedOr(e *entry, refusal code.Code) code.Code {
 	if !e.recorded || refusal != code.StaleOwner {
 		return refusal

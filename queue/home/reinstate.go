@@ -24,6 +24,9 @@ const (
 // Release, Reject or Extend right after it counts. It skips a receipt if somebody has had the message since, or if the
 // group's order or limits leave no room; the call that follows then refuses that receipt. A reinstated lease that
 // nobody uses ends after a second, and counts nothing. See Ack for errors.
+//
+// A stored delay proves that a lease has ended, so the home then refuses the receipt. The home also refuses a nack of a
+// message that has failed before, because a repeated nack must not count twice.
 func (k *Keeper) Reinstate(ctx context.Context, group string, receipts []string, why Purpose) error {
 	s := &settlement{across: true, reinstates: true}
 	_, err := k.settleAs(ctx, s, group, len(receipts), func(i int) string { return receipts[i] },

@@ -66,6 +66,8 @@ func (k *Keeper) checkRelease(group string, o ReleaseOptions) error {
 
 // release gives a message back without counting. Without a delay, a lease that apply has no record of, and never will,
 // is a matter of the ledger alone, unless the state lacks the tokens that it has spent.
+//
+// A release with a delay is always an Expire entry, which stores the delay at every format level.
 func (l *Ledger) release(r Receipt, o ReleaseOptions, by ref, at moment) code.Code {
 	e, c := l.heldBy(r, at.now)
 	if c != 0 {

@@ -156,6 +156,9 @@ func (l *Ledger) readAhead(lv *level, now time.Duration, stamp queue.Stamp) (boo
 }
 
 // behind says whether a level's scan crosses many messages that cannot go, as at a new home.
+//
+// Meanwhile the level reads the newest messages first, and lower priorities are served. This brief priority inversion
+// keeps receives from stalling at a new home.
 func (l *Ledger) behind(lv *level, last queue.Address) bool {
 	return !l.keyed && (lv.priority > 0 || lv.crossing()) && lv.barren >= behindAfter && lv.scan+newestSpan < last
 }
@@ -216,6 +219,8 @@ func (l *Ledger) newestDue(lv *level, last queue.Address) bool {
 
 // readNewest tracks the messages of quiet keys in a page of the newest ones. The scan comes to that page later, so
 // what is skipped here is not lost.
+//
+// A new home thus serves new messages of quiet keys at once.
 func (l *Ledger) readNewest(lv *level, last queue.Address, now time.Duration, stamp queue.Stamp) error {
 	page, next, err := l.scanPage(lv, max(lv.newest, last-newestSpan+1))
 	if err != nil {

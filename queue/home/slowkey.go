@@ -10,6 +10,8 @@ import (
 // can go on to other keys. A chain whose met entries are used up is *dry*, and is refilled before the scan goes on.
 
 // chainRoom is how many messages a chain may track.
+//
+// All chains share 16,384 entries, and one chain has at most 256.
 func (l *Ledger) chainRoom() int {
 	if l.blocked >= 2*l.chainShare || l.pressure() >= tight {
 		return 1

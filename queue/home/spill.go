@@ -72,6 +72,9 @@ func (l *Ledger) boundWaiting(now time.Duration, stamp queue.Stamp) {
 }
 
 // spill moves what waits for a time to the wait lists, except for the busiest keys.
+//
+// A spill runs after every 16,384 new entries or backlogs. While memory allows, the entries that a late ack needs stay
+// tracked too.
 func (l *Ledger) spill(now time.Duration, stamp queue.Stamp) {
 	all := l.spillable(now, stamp)
 	slices.SortFunc(all, func(a, b waiting) int { return cmp.Or(b.size-a.size, cmp.Compare(a.first, b.first)) })

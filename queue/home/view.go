@@ -9,6 +9,10 @@ import (
 
 // View returns what the account of a group needs from its home. A replica that is not the home, or has no ledger,
 // knows nothing beyond the state.
+//
+// QueueStateMachine.Count reads the replicated state, and takes from the view only what that state lacks, such as the
+// leases. A count therefore neither builds nor changes a ledger, and proposes nothing. A count may have to read
+// messages for their keys, so Partition.Account caches expensive counts.
 func (k *Keeper) View(id queue.GroupID) queue.HomeView {
 	v := ViewWithoutHome(k.o.Reader.Meta().Options)
 	k.mu.Lock()

@@ -60,6 +60,9 @@ func (s *waitSlot) index() *int { return &s.slot }
 
 // waitList holds the messages of a level that wait for a time and are not tracked, at about two bytes each. With key
 // order all unread messages of a listed key are in one slot, in their order.
+//
+// With key order, the scan appends a waiting key's later messages to that key's slot, and pauses while a slot is read.
+// The ledger must therefore know every waiting key: see keyRange.
 type waitList struct {
 	open    map[slotName]*waitSlot // those that take further keys
 	byTime  indexHeap[*waitSlot]

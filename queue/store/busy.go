@@ -26,6 +26,8 @@ const (
 // a compaction would write those again. A table of new messages alone overlaps nothing, and moves down unread. The
 // same holds for parked messages, and for the indexes that are in order of time or address.
 // Each cut costs two small tables in a flush, so quiet shards get none.
+//
+// Dozens of equally loaded shards gain nothing, because Pebble merges their tables anyway.
 type busyKinds struct {
 	mu sync.Mutex // Pebble calls under its own lock: take no other lock under mu
 	// scores holds the bytes that were set. Each flush halves them.

@@ -104,6 +104,8 @@ func (o *Options) Validate() error {
 const pebbleFormat = pebble.FormatValueSeparation
 
 // blockBytes bounds a block of more than one pair. Most of the cost of a flush and of a scan comes with each block.
+//
+// In return, a cache miss loads 32 KiB, and a damaged block affects more shards.
 const blockBytes = 32 << 10
 
 // setBlockSizes lets blocks grow to blockBytes, and still ends a block of two short pairs before a large value. Else
@@ -118,6 +120,14 @@ func setBlockSizes(o *pebble.Options) {
 	}
 }
 
+// pebbleOptions tunes Pebble for queues. Every level has Bloom filters of 10 bits a key, because most lookups of dedup
+// ids, producers and retries find nothing.
+//
+// A memtable is flushed when it is 7/8 full, so two memtables suffice while the disk keeps up. A third memtable
+// displaces cached blocks, so memory stays bounded.
+//
+// Large values stay in the tables, so compactions rewrite them. Pebble's value separation gains less than a tenth with
+// bodies of 64 KiB, and scrubs, repairs and the sweeper would have to know its files.
 func (s *Store) pebbleOptions() *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)

@@ -18,6 +18,8 @@ import (
 // pace, unless nil, is told of the bytes read; its error ends the work and is returned. IsDamaged holds for a wrong
 // checksum, for a table that is missing or short, and for a block that the medium cannot read. ErrSuperseded says that
 // the shard was deleted or the store closed.
+//
+// On macOS, Scrub may read cached pages.
 func (h *Shard) Scrub(pace func(bytes int) error) error {
 	known := h.store.damage.count()
 	err := h.scrub(pace, false)

@@ -49,6 +49,9 @@ var ErrClosed = errors.New("store: closed")
 var ErrSuperseded = errors.New("store: the batch belongs to an incarnation that is not live")
 
 // Store is a host's Pebble store.
+//
+// The lock order is Shard.mu, then Store.mu, then removals.commits or flusher.mu. Pebble calls the event listener under
+// its own lock, so the listener takes none of these locks and never calls the store.
 type Store struct {
 	db    *pebble.DB
 	cache *pebble.Cache

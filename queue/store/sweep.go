@@ -23,6 +23,8 @@ const (
 )
 
 // A sweeper gives the space of removed keys back without further writes (DESIGN.md#space). One goroutine uses it.
+//
+// Each sweep costs a flush, so it must free at least worthBytes unless the disk is low.
 type sweeper struct {
 	store *Store
 	// recalled says that the deletions of earlier processes are known.

@@ -13,6 +13,10 @@ import (
 const chainSublevels = 8
 
 // mergeChain compacts the longest chain of L0 if Pebble leaves too many sublevels (DESIGN.md#chains).
+//
+// A restore or a host's replacement writes the shards in ascending order. Each flushed table then overlaps only the
+// previous one, and the tables form a chain. Each table of a chain is a sublevel of L0, which costs every iterator
+// about 1 KB. Pebble counts only the tables above a single key, so it ignores a chain until L0 has 200 tables.
 func (s *Store) mergeChain(ctx context.Context, quiet bool) error {
 	limit := int32(chainSublevels)
 	if !quiet {

@@ -97,6 +97,8 @@ func (s *Store) deadRuns(ctx context.Context, spans []pebble.KeyRange, edges edg
 
 // spareEdges narrows a run, so that it takes no large part out of a table below L0 that stays. That table would keep
 // its whole file, and nothing would show the waste.
+//
+// The rule is lifted once a compaction has run out of space, because one such table can span a purged queue.
 func (s *Store) spareEdges(run *pebble.KeyRange) error {
 	levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(run.Start, run.End), pebble.WithApproximateSpanBytes())
 	if err != nil {

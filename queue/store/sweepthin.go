@@ -35,6 +35,9 @@ type thinning struct {
 }
 
 // thin compacts the ranges in which removed keys lie between live keys, or share their tables with live keys.
+//
+// The sweeper starts no compaction while a snapshot pins replaced tables. A file-only snapshot pins the tables of all
+// shards, so nothing would be freed.
 func (w *sweeper) thin(ctx context.Context, worth uint64, low bool) (err error) {
 	s, p := w.store, &w.thinning
 	if len(p.unmeasured)+len(p.sparse) == 0 {

@@ -59,6 +59,14 @@ type pace struct {
 // A restart hides what a process has leaked. Host 1 and the witness therefore restart only in the first third, which
 // is not judged, and after the last. Host 2 restarts at the same moments of each third. Its restarts are counted in
 // yardsticks of the same moments, because a shared machine's speed moves by more than the bound.
+//
+// The run fails if a message is lost, a call is refused for lack of space, or the fleet falls behind. On a slow
+// machine, add STEADY_TURNS=8. The run also fails if a figure's mean over the last third exceeds 1.2 times its mean
+// over the middle third. Restart times are first corrected for the machine's current speed, and the catalog's size
+// excludes the bounded ids of recent creates.
+//
+// The run creates and deletes thousands of tenants, queues and groups. Host 2 restarts every 10 s, by kill -9 and
+// SIGTERM in turn.
 func TestSteady(t *testing.T) {
 	if *steadyFlag == 0 {
 		t.Skip("takes half an hour and mounts file systems: run `make measure NAME=steady`")

@@ -99,6 +99,8 @@ func (r *Recorder) Stalled() string {
 }
 
 // Begin implements api.Trail.
+//
+// While a record is overdue, further operations do not wait. If Required refuses them, they add no intent.
 func (r *Recorder) Begin(ctx context.Context, call, queue string, request map[string]any) (func(api.Outcome), error) {
 	record := r.newRecord(ctx, api.TrailIntent, call, queue)
 	record.Request = encodeFields(request)
@@ -146,6 +148,8 @@ func (r *Recorder) Refused(ctx context.Context, call, queue string, c code.Code)
 }
 
 // writeRefusal leaves room for the acts that mend a stalled trail. Other refusals also leave room for refused acts.
+//
+// Denied admin operations may fill half of the buffer of waiting records, and other denied calls a quarter.
 func (r *Recorder) writeRefusal(record api.TrailRecord, act bool) {
 	if act {
 		r.write(record, maxWaiting/2)

@@ -28,6 +28,9 @@ const (
 
 // Beat is the beat of one host. It has no goroutine, and no timer while nobody publishes. Safe for concurrent use. The
 // nil Beat never beats.
+//
+// Every 160 ms, the period doubles if 100 producers are active and the CPU is 85 % busy. Below 70 %, the period
+// halves. The period ranges from 5 to 40 ms.
 type Beat struct {
 	cpu      func() Times
 	period   atomic.Int64

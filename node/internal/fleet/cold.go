@@ -81,6 +81,9 @@ const refusedWakePause = 500 * time.Millisecond
 // ForReceive returns the running partition that is to serve a receive, by the end of its wait. While the partition is
 // cold and has nothing for the group, the receive waits without it. If it does to the end, the partition is nil, and
 // the group and the error are the answer.
+//
+// A waiting receive is refused once its host reaches no majority of the partition's hosts. It also stops waiting for a
+// stalled store, because even closing a Pebble snapshot can block on the disk.
 func (m *Member) ForReceive(
 	ctx context.Context, shard uint64, r api.Receive, end time.Time,
 ) (*partition.Partition, queue.GroupInfo, error) {

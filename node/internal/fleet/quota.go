@@ -17,6 +17,8 @@ import (
 )
 
 // Quotas counts what tenants hold on this host, and refuses what exceeds their quotas.
+//
+// Quotas count a cold replica by the summary that it wrote when it stopped, and update their sums incrementally.
 type Quotas struct {
 	*Member
 	publishes publishQuotas

@@ -22,6 +22,8 @@ const (
 )
 
 // EvictUnmatched runs until stop is called.
+//
+// Once a second, the leader's host evicts unmatched messages for a quota or a full disk, even in a cold partition.
 func (qs *Quotas) EvictUnmatched() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup

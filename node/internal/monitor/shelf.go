@@ -13,6 +13,11 @@ import (
 
 // shelf keeps each queue as its partitions were when they last went cold, and the sums of each tenant. The zero value
 // is empty. Safe for concurrent use.
+//
+// A full host reads a partition once each time the partition goes cold. A survey reads one batch, and a background
+// goroutine reads the rest, working a quarter of the time.
+//
+// The history and the metrics count no consumers, so they take all cold queues from the shelf.
 type shelf struct {
 	mu      sync.RWMutex
 	queues  map[uint64]*shelved // by id

@@ -39,6 +39,9 @@ func hashKey(key []byte) uint64 {
 
 // keyOrder puts a group's letters in the order of the addresses at which they died, wherever they lie. It goes through
 // them in passes. A pass leaves out a letter that is on its way to the dead-letter queue, and later ones of its key.
+//
+// The task saves no position. Every letter gets a new address, because a letter that kept its address would overtake
+// those that returned earlier.
 type keyOrder struct {
 	moved []spot // by death
 	// partial says that the dead-letter queue has more letters than moved.

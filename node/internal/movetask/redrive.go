@@ -23,6 +23,11 @@ const (
 )
 
 // redrive drives one redrive on this host. Only progress, cancel and stop are for other goroutines.
+//
+// The start of a redrive waits up to 2 s for dead letters that are on their way to the dead-letter queue.
+//
+// The position is saved once a second. A message that fails again in the second before a failover is therefore redriven
+// twice.
 type redrive struct {
 	Options
 	moved movedLetters // has the record as it was when the run began
@@ -237,6 +242,9 @@ func (r *redrive) spend(before uint64) {
 
 // count finds how many letters are left. The first count is the redrive's total. After a fault, what is missing from
 // that total has been redriven.
+//
+// A redrive counts again after a fault and at the end. Its figures can then include dead letters that others have
+// removed. A step that takes effect late can exceed the redrive's limit.
 func (r *redrive) count(ctx context.Context) error {
 	var left uint64
 	for at := (place{r.at.Part, r.at.From}); at.partition < r.parts(); at = (place{at.partition + 1, 0}) {

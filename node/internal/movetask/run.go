@@ -124,6 +124,8 @@ func (r *run) clearDoubt(ctx context.Context) {
 }
 
 // step moves as many messages as the rate allows, up to most, and says whether the source has none left.
+//
+// After a refusal, the next step moves only one message, because the batch may have been too large.
 func (r *run) step(ctx context.Context, most int) (finished bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -225,6 +227,8 @@ func (r *run) ack(ctx context.Context, stored []*tierqv1.Message) (open []*tierq
 
 // count notes the progress, and says whether the source has nothing left to move. While messages are in doubt, each ack
 // of the source's group counts as a move.
+//
+// The count may then include acks by other consumers.
 func (r *run) count(ctx context.Context) (finished bool, _ error) {
 	acked, finished, err := r.source.look(ctx, r.task.Ends)
 	if err != nil {

@@ -41,6 +41,9 @@ type proposeFunc func(cmd []byte, timeout time.Duration, done func(res queue.Res
 // twice (a publish without a producer must not be, and one with a producer is repeated by its client under the same
 // seq); (3) at most pipelineDepth proposals of one term are in flight; (4) a proposal carries at most 1 MiB of messages
 // or one publish.
+//
+// After a change of leader, new batches do not wait for the proposals in flight. The engine may have dropped those
+// proposals, and reports that only after 5 s.
 type batcher struct {
 	propose proposeFunc
 	now     func() host.ShardTime

@@ -64,6 +64,10 @@ type step struct {
 // expired, forgetting, and dropping what a log-mode queue need not keep. While work is left, the steps follow each
 // other at the host's Pace. Otherwise the state is asked once a choreEvery while something moves, and once a choreRest
 // when nothing does, for what runs out by time.
+//
+// Every command also forgets old dedup ids, operations and producers. Housekeeping does so only if no command comes.
+//
+// A deleted group's records and a deleted queue need no housekeeping, because range deletions remove them at once.
 func (k *housekeeper) chores(ctx context.Context) {
 	now := time.Now()
 	if !k.due(now) {
@@ -112,6 +116,8 @@ func (k *housekeeper) chores(ctx context.Context) {
 func removedBytes(c *queue.Counters) int64 { return int64(c.PublishedBytes - c.Bytes) }
 
 // linePause is the time in which lineBytes are finished, if so many bytes were finished since the last step.
+//
+// The shorter pause applies above 8 MiB/s.
 func linePause(since time.Duration, bytes int64) time.Duration {
 	return max(min(since, choreEvery)*lineBytes/time.Duration(max(bytes, 1)), leastLinePause)
 }

@@ -13,6 +13,8 @@ const crowdGap = 50 * time.Millisecond
 
 // crowd holds a batcher's small batches for the host's beat, while several producers publish to the partition. A lone
 // producer never waits, whatever the other partitions do. Guarded by the batcher's lock.
+//
+// The quorum state is checked only once for all publishes of a beat.
 type crowd struct {
 	beat   *coalesce.Beat
 	onBeat func() // clears armed under the batcher's lock

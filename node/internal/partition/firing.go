@@ -27,6 +27,9 @@ const (
 )
 
 // fire takes one round through the schedules that are due, at the leader.
+//
+// A cold partition wakes for its next run, and its warnings come from the stored records. The program embeds its own
+// time zone database, because Go's copy is older and has no version.
 func (p *Partition) fire(ctx context.Context) {
 	p.timers.firing.Lock()
 	defer p.timers.firing.Unlock()

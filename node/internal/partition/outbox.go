@@ -91,6 +91,8 @@ func (p *Partition) ParkedExport(id queue.GroupID) *api.ParkedExport {
 
 // forget makes the shard forget what the dead-letter outboxes of deleted groups and queues have published. No time makes it
 // forget those of others: their repeats must find the first copy.
+//
+// A leader without a replica of the source notices only the deletion of the whole queue.
 func (k *housekeeper) forget(ctx context.Context) {
 	now := time.Now()
 	if now.Before(k.nextForget) || k.reader.Meta().FormatLevel < queue.LevelForget {

@@ -18,6 +18,9 @@ const (
 )
 
 // Pace shares CPU time among the housekeepers of a host. Safe for concurrent use.
+//
+// A step is charged its read time, plus a fixed cost for each command. Waiting for a commit is free, or a busy host
+// would clean up less just when it must do more.
 type Pace struct{ removing, reading *rate.Limiter }
 
 // NewPace returns a Pace that has saved up a second's share.

@@ -202,6 +202,8 @@ const leaderlessAgain = time.Minute
 // it. Once LeaderHold is over nothing is held until there is a leader again: who asks a host that is cut off should ask
 // another one at once. What is held is bounded as what waits for its turn is; size is what the publish adds to it.
 // Nothing is held while no election can succeed.
+//
+// LeaderHold counts from the first such publish, so a host that is cut off does not delay every call.
 func (p *Partition) awaitLeader(ctx context.Context, size int) (leader queue.ReplicaID, host uint64, err error) {
 	for first := true; ; first = false {
 		changed := p.fleet.Changed()

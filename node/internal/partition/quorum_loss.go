@@ -38,6 +38,8 @@ func (l *quorumLoss) declare() {
 // answerWaiting runs repeatedly while a read-only partition has a late proposal. If the quorum is lost, it refuses the
 // publishes that wait for their turn, and ends the proposed ones with an unknown outcome. A quorum that is only slow
 // will store them all, and a refusal would make their producers send them again.
+//
+// The quorum counts as lost only if hosts are silent or a quorum read fails.
 func (p *Partition) answerWaiting() {
 	if lost := p.fleet.NoQuorum(p.shard); lost != nil {
 		p.batcher.refuseWaiting(lost)

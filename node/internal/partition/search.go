@@ -16,6 +16,8 @@ const searchBytes = 256 << 20
 
 // SearchTurns lets the searches of a host read one after the other, a millisecond each and for half of the time. All
 // searches together so take half a core.
+//
+// Each turn takes a new snapshot, and evicts as many cached blocks as it has added (queue/store/scan.go).
 type SearchTurns struct {
 	// next has the time from which on the next turn may begin, unless a search has the turn.
 	next chan time.Time

@@ -14,6 +14,9 @@ import (
 // pollPath is a gRPC stream of the peer API with one ReceiveRequest and one ReceiveResponse. The caller ends the wait
 // early by closing its sending side, and still gets the response. A cancelled unary call would lose the messages that
 // the home hands out in the same moment, and each would count an attempt.
+//
+// The caller releases the surplus messages. If the home has moved meanwhile, that release is forwarded to the new home,
+// even from the peer port.
 const pollPath = "/tierq.peer.v1.PollService/Poll"
 
 const (
@@ -24,6 +27,8 @@ const (
 )
 
 // poll receives from another host. The end of ctx ends only the wait.
+//
+// If a stream breaks, an older host at once releases the messages that no handler has seen.
 func (r *Router) poll(ctx context.Context, host uint64, m *tierqv1.ReceiveRequest) (*tierqv1.ReceiveResponse, error) {
 	r.OnForward()
 	wait := time.Duration(m.GetWaitMs()) * time.Millisecond

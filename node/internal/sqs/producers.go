@@ -13,6 +13,9 @@ const maxIdleProducers = 1024
 // producer numbers one publish at a time, so that the front can repeat the publish after an unknown outcome. Each
 // publish has an epoch of its own: it needs no earlier seq in its partition, and a late proposal of an earlier one is
 // refused.
+//
+// A dedup id instead of a producer id would cost two more keys for each message. A new producer id for each send would
+// evict other producers' records.
 type producer struct {
 	id, epoch, seq uint64
 }
