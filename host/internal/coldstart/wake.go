@@ -63,10 +63,6 @@ const startWithin = 3 * time.Second
 
 // Waker starts this host's replicas, with one start at a time for each shard. For a cold shard, it also buffers the
 // Raft messages during the start, and begins the election.
-//
-// A receive waits at any cold replica if its group's home is away. A host's loss would otherwise wake the partitions of
-// all its consumers at once. A stream also keeps waiting after a refused wake, because restarting a stream costs more
-// than a wake.
 type Waker struct {
 	*env.Env
 	cfg       Config

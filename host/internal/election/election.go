@@ -14,10 +14,6 @@ import (
 )
 
 // Options are the parts and callbacks that the types of this package use.
-//
-// The election timeout is short. A leader without a quorum for that long steps down, but such a leader could not commit
-// anyway. Pre-vote keeps a returning host from disturbing a leader. The engine has only one tick interval, so a timing
-// profile applies to all shards of a host.
 type Options struct {
 	Engine    *engine.Engine
 	Peers     *peer.Peers

@@ -31,9 +31,7 @@ func firstLeader(turns []catalog.Replica) (first queue.ReplicaID, other queue.Re
 
 // FirstElection starts the first election of each new shard, so that a new queue need not wait for an election timeout.
 //
-// The first live host in the shard's order of leaders campaigns (host/catalog/turn.go). A command that creates or grows
-// a queue lists the hosts that its proposer cannot reach. The catalog prefers the other hosts, and refuses a partition
-// that would have no reachable majority. A replica that never started is replaced like any other replica.
+// The first live host in the shard's order of leaders campaigns (host/catalog/turn.go).
 type FirstElection struct {
 	*env.Env
 	engine  *engine.Engine

@@ -46,7 +46,7 @@ type logRecovery struct {
 	joiner *bootstrap.Joiner
 }
 
-// OpenEngine opens the engine on a Raft log that is sound, or on an empty log if the other hosts can rebuild all
+// OpenEngine opens the engine on a Raft log that is intact, or on an empty log if the other hosts can rebuild all
 // replicas. It adds the hooks that concern the disk.
 func (s *Storage) OpenEngine(e *engine.Engine, hooks engine.Hooks, peers *peer.Peers, joiner *bootstrap.Joiner) error {
 	hooks.SegmentBytes, hooks.OnSpace, hooks.OnDamage = s.Disk.LogBound().SegmentBytes(), s.Disk.onSpace, s.suspectLog

@@ -45,7 +45,7 @@ func (v *Verdicts) load(log *zap.Logger) error {
 	return nil
 }
 
-// Get returns a replica's standing, which is zero for a sound replica.
+// Get returns a replica's standing, which is zero if nothing is known against it.
 func (v *Verdicts) Get(key datadir.ReplicaKey) Standing {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -70,7 +70,7 @@ func LogQuarantine(log *zap.Logger, key datadir.ReplicaKey, s Standing) {
 		zap.String("reason", s.Reason))
 }
 
-// Standing says whether a full replica may be trusted. The zero value is a sound replica.
+// Standing says whether a full replica may be trusted. The zero value means that nothing is known against it.
 type Standing struct {
 	// Quarantined says that the replica's state is wrong. Heal says that it is repaired without an operator's order.
 	Quarantined, Heal bool
