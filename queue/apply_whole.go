@@ -15,7 +15,8 @@ import (
 //
 // With Requeue, each message is only a Seq: the address of a dead letter of the group Only. Apply copies the letter to
 // a new address, and finishes the old one as exported. A message is refused with Skipped if there is no such letter or
-// the letter is exporting, and every message behind a refused one gets the same code.
+// the letter is exporting, and every message behind a refused one gets the same code. One command does both the copy
+// and the finish, so that the outbox cannot export the original too.
 
 // EndlessLife is the length of a life without an end. Part of the format.
 const EndlessLife = endless

@@ -2,6 +2,8 @@ package queue
 
 // A dead letter with an export number waits for its group's dead-letter queue. The index by number leads to it, so the
 // outbox finds the next ones whatever else lies dead; it holds exactly the numbered dead letters of a group.
+// A purge or drop walks the dead letters that it removes, to keep the index exact. The index's size is not stored, but
+// counted when a group is opened.
 
 // number gives a dead letter the group's next export number.
 func (x *expirer) number(d *DeadLetter) {

@@ -20,6 +20,7 @@ const (
 )
 
 // pace is a rate as times. A bucket is one more time: that at which it is full. The zero value is no limit.
+// A token bucket therefore needs no timer, and a full one can be forgotten.
 type pace struct {
 	interval time.Duration // for one token
 	slack    time.Duration // for all tokens of a full bucket but one
