@@ -29,6 +29,8 @@ func (n *Node) Digest(ctx context.Context, name string, partition uint32) (api.R
 
 // asPassing gives a DIVERGENT_COMMITTED refusal another code: moved if the refusal names a host, else NO_LEADER.
 // The consume streams and outboxes of older versions go on only after such a code.
+//
+// moved is NOT_OWNER for streams and for receives over all partitions, and NOT_REPLICA for outboxes.
 func asPassing(err error, moved code.Code) error {
 	e := code.Of(err)
 	if e == nil || e.Code != code.Divergent {

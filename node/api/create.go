@@ -19,6 +19,9 @@ import (
 // be served by an older host.
 
 // createQueue creates a queue, or returns the queue that exists if it satisfies the request.
+//
+// A create of something that exists costs a refused log entry. The Go client's EnsureQueue and EnsureGroup avoid that
+// cost by reading first.
 func (s queueService) createQueue(ctx context.Context,
 	m *tierqv1.CreateQueueRequest) (*tierqv1.CreateQueueResponse, error) {
 	info, created, err := s.backend.CreateQueue(ctx, CreateQueue{

@@ -14,6 +14,7 @@ import (
 //
 // This host may only be cut off. Older Go clients leave a host after this code only for an address that the refusal
 // names, so LeaderAPI has the address of another full replica.
+// Calls other than publishes get NO_LEADER instead, because only that code makes older Go clients try another host.
 func (m *Member) NoQuorum(shard uint64) *code.Error {
 	replicas := m.FullReplicas(shard)
 	mayLead := func(r partition.Replica) bool { return m.hasQuorum(shard, r.Host) }

@@ -28,6 +28,8 @@ func messageOf(c content) queue.Message {
 }
 
 // returnsWhole says whether every host takes a publish with Whole.
+//
+// That needs format level 8.
 func (o Options) returnsWhole() bool { return o.Member.View().Reached(catalog.LevelKeep) }
 
 // withoutTimes readies letters for a fleet with an older host. It refuses if a letter would come early, expire early,

@@ -123,6 +123,11 @@ func linePause(since time.Duration, bytes int64) time.Duration {
 }
 
 // plan asks the state for one step.
+//
+// One step removes finished messages in any number of whole buckets, or by one step of collection. It removes expired
+// messages in up to 8 commands of 1,024 messages or 8 MiB. Beyond a log's retention, it removes any number of messages
+// in place, or 16,384 parked ones. Below format level 7, it parks up to 512 stragglers. queue/DESIGN.md#words has these
+// terms.
 func (k *housekeeper) plan(now time.Time, line queue.Address) (s step, err error) {
 	for first := true; first || s.fruitful && k.from > 1 && len(s.commands) < choreCommands; first = false {
 		c, err := k.reader.Chores(k.expiryTime(), k.from)

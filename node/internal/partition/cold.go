@@ -80,6 +80,9 @@ func earlier(a, b queue.Stamp) queue.Stamp {
 }
 
 // MayCool implements host.Config.MayCool. Receives that wait do not keep a partition running.
+//
+// A lease or pending housekeeping keeps the partition running. So does a parked dead letter or a waiting single active
+// consumer, unless pressed is set, as it is once the host runs three quarters of cold.max_running.
 func (p *Partition) MayCool(applied queue.Index, pressed bool) (due queue.Stamp, ok bool) {
 	if !p.keeper.Idle() || !p.batcher.empty() || p.held.Load() > 0 {
 		return 0, false

@@ -127,6 +127,8 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 }
 
 // admit returns why a publish must not be proposed, or whether it needs two copies. inSync counts the full replicas.
+//
+// Every publish goes through admit before its proposal and through confirm after it, whether Publish or Begin took it.
 func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync func() int) (strict bool, err error) {
 	// Checked alone: in a batch, one bad publish would fail those of others.
 	if err := queue.Validate(&queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{*pub}}); err != nil {

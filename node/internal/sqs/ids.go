@@ -47,6 +47,9 @@ func (q target) dedupID(group, id string) []byte {
 
 // handle is a receipt handle: the queue's receipt, and the end of the first visibility timeout in hexadecimal. A new
 // home does not know that end of a lease that was not recorded.
+//
+// A FIFO delete must fail after that end. The end has no signature, because forging it only lets a consumer delete its
+// own message.
 type handle struct {
 	receipt   string
 	endUnixMs int64
