@@ -79,7 +79,8 @@ type Options struct {
 	Runner    *lifecycle.Runner
 	Failures  *lifecycle.Failures
 	Isolation *lifecycle.Isolation
-	// Pins is a table from NewPins, and Wake the signal by which other parts wake the Manager.
+	// Pins is the table of pinned logs that NewPins has returned. Wake is the signal by which other parts wake the
+	// Manager.
 	Pins *logpin.Table
 	Wake task.Signal
 	// Fetcher and OnInstalled are those of host.Config. Each may be nil.
@@ -98,9 +99,9 @@ func New(e *env.Env, o Options) *Manager {
 	}
 }
 
-// NewPins returns the table of pinned logs for an engine that ticks every rtt. A pin outlasts the pause between two
-// probes of a follower, each of which renews it. The table is made first, because the transport and the compactor use
-// it.
+// NewPins returns the table of pinned logs for an engine that ticks every rtt. Each attempt of the leader to send the
+// follower a snapshot renews the pin, so a pin lasts longer than the pause between two attempts. The table is made
+// first, because the transport and the compactor use it.
 //
 // Waiting inside the engine's SaveSnapshot would not work as a pin. That call does not know its follower, and would
 // keep only the leader's log. The wait would also hold a store snapshot, and block the stream to a second follower.
@@ -120,8 +121,8 @@ func (m *Manager) Enabled() bool {
 	return m.fetcher != nil && m.store != nil && m.engine.RaftLog() != nil
 }
 
-// Run starts and reviews the jobs, and updates the pins, until ctx ends. It returns at once if the Manager is not
-// Enabled.
+// Run starts the fetches that are needed, cancels those that no longer are, and updates the pins, until ctx ends. It
+// returns at once if the method Enabled returns false.
 func (m *Manager) Run(ctx context.Context) {
 	for m.Enabled() {
 		m.beginJobs()
@@ -144,7 +145,8 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// beginJobs starts a job for each replica of this host that its leader has invited to fetch, or that needs a heal.
+// beginJobs starts a job for each replica of this host that its leader has asked to fetch the state instead of getting
+// a snapshot, or that needs a heal.
 func (m *Manager) beginJobs() {
 	for _, s := range m.isolation.Reports() {
 		m.begin(datadir.ReplicaKey{Shard: s.Shard, Replica: s.Replica})
@@ -188,8 +190,8 @@ func (m *Manager) needsHeal(key datadir.ReplicaKey) bool {
 	return m.verdicts.Get(key).Heal || m.failures.IsDamaged(key.Shard)
 }
 
-// invitation returns the leader's invitation to fetch, for a replica of this host. It returns false if there is none,
-// or if the leader's log still has the entries that the replica needs.
+// invitation returns the leader's request that a lagging replica of this host fetch the state, instead of getting a
+// snapshot. It returns false if there is none, or if the leader's log still has the entries that the replica needs.
 func (m *Manager) invitation(key datadir.ReplicaKey) (peer.Invitation, bool) {
 	_, leader, _, _ := m.roster.Leader(key.Shard)
 	told, age := m.peers.CatchUp(leader)
@@ -234,7 +236,9 @@ func (m *Manager) UpdatePins(all []peer.FetchReport) {
 	spare, left := m.disk.Spare(), m.disk.LogBound().HeldBytes()
 	for _, bytes := range heldLogs {
 		if left -= bytes; left < 0 {
-			spare = 0 // This ends the pins whose logs have grown.
+			// The pinned logs exceed their share of the log's limit. Claiming that the disk has no spare room makes
+			// m.pins.Update end the pins whose logs have grown.
+			spare = 0
 		}
 	}
 	for key, s := range m.pins.Update(fetches, spare, time.Now()) {
@@ -275,7 +279,8 @@ func (m *Manager) OnSnapshotChunk(shard uint64) {
 	}
 }
 
-// Report returns this host's fetches, and its leaders' invitations to fetch, for the other hosts.
+// Report returns this host's fetches, for the other hosts. The report also names the lagging followers that the leaders
+// on this host ask to fetch, instead of sending them a snapshot.
 func (m *Manager) Report() peer.CatchUp {
 	out := peer.CatchUp{Able: m.Enabled()}
 	m.jobs.Range(func(_, j any) bool {

@@ -19,11 +19,11 @@ type Fetcher interface {
 // FetchOrder asks for a shard's state at MinIndex or later.
 type FetchOrder struct {
 	Shard, MinIndex uint64
-	// Own is the replica's present state. The caller closes it.
+	// Own is a snapshot of the fetching replica's present state. The caller closes it.
 	Own *store.Snapshot
 	// Stage gets the fetched data. It may hold anything from earlier tries.
 	Stage *store.Stage
-	// Heal says that no record of Own may be trusted. The stage must then hold the whole state.
+	// Heal says that no record of the replica's present state may be trusted. The stage must then hold the whole state.
 	Heal bool
 	// Sources returns the hosts that may serve now, the leader's host last.
 	Sources func() []uint64
@@ -36,11 +36,12 @@ type FetchOrder struct {
 
 // Fetched describes a complete and durable stage.
 type Fetched struct {
-	// Index and Anchor are the results of RaftHost.Listing at the host whose state was copied.
+	// Index is the applied index of the fetched state, and Anchor its encoded Raft snapshot metadata. Both come from
+	// RaftHost.Listing at the host whose state was copied.
 	Index  uint64
 	Anchor []byte
-	// Whole says that the stage holds the whole state. Otherwise the new state is Own, without the keys in Drop, and
-	// with the stage's keys.
+	// Whole says that the stage holds the whole state. Otherwise the new state is the replica's present state
+	// (FetchOrder.Own), without the key ranges in the field Drop, and with the stage's keys.
 	Whole bool
 	Drop  []store.Range
 }
@@ -49,8 +50,8 @@ func hasShard(damaged []peer.DamagedReplica, shard uint64) bool {
 	return slices.ContainsFunc(damaged, func(d peer.DamagedReplica) bool { return d.Shard == shard })
 }
 
-// sources returns the other hosts that may serve a shard's state, the leader's host last. unable counts the hosts that
-// have a sound replica but cannot serve, because of their version or their kind of log.
+// sources returns the other hosts that may serve a shard's state, the leader's host last. The second result counts the
+// hosts that have a sound replica but cannot serve, because of their version or their kind of log.
 func (m *Manager) sources(shard uint64) (hosts []uint64, unable int) {
 	p, _ := m.roster.Placement(shard)
 	_, leader, _, _ := m.roster.Leader(shard)

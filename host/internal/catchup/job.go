@@ -42,8 +42,8 @@ var (
 	errDamagedAgain = errors.New("the replica is damaged again after a heal: check the disk")
 )
 
-// job brings one replica of this host up to date. Its phases are waiting, listing, swapping and replaying, or else
-// giving up.
+// job brings one replica of this host up to date. It waits for a source, fetches the state (the phase "listing"), swaps
+// it in, and replays the log. It gives up if that fails.
 //
 // A heal builds a separate copy of the state, because the replica keeps applying entries during the fetch, and its old
 // blocks may be damaged. The replica then replays its own log from the fetched index.
@@ -253,7 +253,8 @@ func (j *job) fetch(minIndex uint64) (s lifecycle.Swap, err error) {
 	if s.Stage, err = shard.Stage(); err != nil {
 		return s, err
 	}
-	// Base is read before the snapshot. If an entry is applied in between, the swap refuses the merge.
+	// The applied index s.Base is read before the store's snapshot is taken. If an entry is applied in between, the
+	// swap refuses the merge.
 	s.Key, s.Base = j.key, j.applied()
 	own := shard.Snapshot()
 	defer func() { _ = own.Close() }()
@@ -308,7 +309,8 @@ func (j *job) placed(index uint64) {
 			j.m.healedOnce.Store(j.key, true)
 		}
 		j.m.failures.Forget(j.key.Shard)
-		// If the mark cannot be written, a restart only heals the replica again.
+		// The error is ignored. If the new standing cannot be written to disk, the only harm is that the replica is
+		// healed again after a restart.
 		_ = j.m.isolation.MarkUnproven(j.key, index, true)
 	}
 	if j.m.onInstalled != nil {

@@ -14,15 +14,15 @@ import (
 
 const (
 	// listingScanBytes is the size of a log above which saving a new snapshot record is cheaper than scanning the
-	// entries for the anchor.
+	// entries for the term and membership that belong to a state.
 	listingScanBytes = 64 << 20
-	// listingPause is the pause before a replica that cannot list its state yet is tried again.
+	// listingPause is the pause before Listing tries again, if the replica cannot give a consistent state yet.
 	listingPause = 20 * time.Millisecond
 )
 
-// Listing returns a snapshot of this host's full replica of a shard, its applied index, and the encoded anchor with
-// which another replica can swap that state in. The caller closes the snapshot. No quorum is needed. Listing waits,
-// until ctx ends, for a state that has every command up to minIndex.
+// Listing returns a snapshot of this host's full replica of a shard, its applied index, and the encoded Raft snapshot
+// metadata (a lifecycle.Anchor) with which another replica can swap that state in. The caller closes the snapshot. No
+// quorum is needed. Listing waits, until ctx ends, for a state that has every command up to minIndex.
 func (m *Manager) Listing(
 	ctx context.Context, shard, minIndex uint64,
 ) (s *store.Snapshot, index uint64, anchor []byte, err error) {

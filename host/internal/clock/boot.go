@@ -11,8 +11,9 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// A machine may boot with a wrong clock, which NTP corrects a little later. This file has the rules for that time, if
-// no other host can be asked. They compare the clock with the last confirmed time that the host has written to disk.
+// A machine may boot with a wrong clock, which NTP corrects a little later. This file has the rules for the minutes
+// after a boot, in case no other host can be asked for the time. The rules compare the clock with the last confirmed
+// time that the host has written to disk.
 const (
 	// clockSyncWait is the time that NTP gets to correct the clock after a boot. A single server that is growing into a
 	// fleet waits as long for the first answer of another host.
@@ -34,9 +35,10 @@ type clockStart struct {
 // suspects compares the wall clock of a machine that has just booted with the recorded time. A clock that is behind the
 // record is wrong. If the clock is far ahead, either it is wrong, or the machine was off for that long.
 //
-// A clock that is behind is refused, because its messages would look old after the correction. A delayed publish is
-// refused while the clock is far ahead. By the wall clock, the delay would be too long by the clock's error. By the
-// shard's clock, the delay would end early.
+// A clock that is behind is refused, because the messages that it has stamped would look old after the correction.
+// While the clock is far ahead, a delayed publish is refused, because neither clock gives a safe due time. Counted from
+// the wall clock, the delay would be too long by the clock's error. Counted from the shard's clock, the delay would end
+// early.
 func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool) {
 	if s.recorded == 0 || boot >= clockSyncWait {
 		return false, false
@@ -48,8 +50,9 @@ func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool
 //
 // A single server confirms its clock at once if the clock is at most rebootGap past the recorded time. Otherwise the
 // server waits until the clock is corrected, or the machine has been up for clockSyncWait. Delays and schedules are
-// therefore that much late after a long stop. A single server that lists other hosts waits for clockSyncWait from its
-// own start, because other clocks exist although it is still the catalog's only voter.
+// therefore that much late after a long stop. A single server that knows of other hosts waits until clockSyncWait has
+// passed since its own start. It is still the catalog's only voter, but one of those hosts may answer with a clock to
+// compare.
 func (c *Clock) judgeAloneLocked(wall int64, now, step time.Duration) (refused, confirmed bool) {
 	single, jumped := c.single(), step.Abs() > wallStep
 	if c.confirmed {
@@ -76,8 +79,8 @@ func (c *Clock) Record(ctx context.Context, dir string, log *zap.Logger) {
 		if now == 0 || recorded-recordSlack.Milliseconds() < now && now < recorded+every {
 			continue
 		}
-		// A failed write is repeated after the next interval. Until then, the older record only makes a start more
-		// careful.
+		// A failed write is repeated after the next interval. Until then the older record stays on disk, which at worst
+		// makes the host distrust a correct clock after a reboot.
 		if err := datadir.WriteClock(dir, uint64(now)); err != nil {
 			log.Debug("the confirmed time is not recorded", zap.Error(err))
 		}

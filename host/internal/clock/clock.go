@@ -34,7 +34,7 @@ type Clock struct {
 
 	mu         sync.Mutex
 	accepted   int64         // the last accepted reading of the wall clock, in Unix ms
-	at         time.Duration // the boot time of that reading
+	at         time.Duration // the time since boot at which c.accepted was read
 	nextRead   time.Duration // boot time of the next reading
 	skewed     bool
 	tolerated  time.Duration // the offset to the other hosts that an operator has accepted
@@ -47,7 +47,7 @@ type Clock struct {
 	waitUntil time.Time // when AwaitCompared stops waiting
 
 	peers          func() []time.Duration
-	confirmedPeers func() []time.Duration // like peers, but for the hosts' confirmed times
+	confirmedPeers func() []time.Duration // Options.ConfirmedOffsets
 	single         func() bool            // one host holds the whole catalog
 	hasOthers      func() bool            // the catalog or the configuration lists another host
 	start          clockStart
@@ -66,8 +66,8 @@ type Options struct {
 	Boot func() time.Duration
 	// Ahead returns how far a test has advanced time.
 	Ahead func() time.Duration
-	// Offsets returns how far the wall clock of each other reachable host is ahead of this host's. ConfirmedOffsets is
-	// the same for the times that a majority has confirmed to those hosts.
+	// Offsets returns how far the wall clock of each other reachable host is ahead of this host's. ConfirmedOffsets
+	// returns such offsets too, but of each host's confirmed time (see Clock.ConfirmedMs) instead of its wall clock.
 	Offsets, ConfirmedOffsets func() []time.Duration
 	// Single reports whether one host holds the whole catalog, and HasOthers whether any other host is known.
 	Single, HasOthers func() bool
@@ -114,8 +114,8 @@ func (c *Clock) Wall() (queue.Stamp, error) {
 	return t.earliest, err
 }
 
-// Compared is Wall for operations that cannot be undone. It also fails until the clock was compared with another
-// host's.
+// Compared returns the same time as Wall, for operations that cannot be undone. Unlike Wall, it also fails until the
+// clock has been compared with another host's.
 //
 // Schedules, SQS retention, move tasks and the removal of expired tokens use it.
 func (c *Clock) Compared() (queue.Stamp, error) {
@@ -135,7 +135,8 @@ func (c *Clock) Compared() (queue.Stamp, error) {
 type hostTime struct {
 	earliest, latest queue.Stamp
 	uncompared       bool
-	// suspect says that the clock is uncompared, the machine has just booted, and the time is far ahead of recorded.
+	// suspect says that the machine has just booted, that no other host has checked its clock, and that the clock is
+	// far ahead of the time which an earlier process wrote to disk.
 	suspect  bool
 	recorded queue.Stamp // the last confirmed time of an earlier process; 0 if there is none
 }
@@ -180,7 +181,8 @@ func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
 // readLocked reads the wall clock, compares it with the other hosts' clocks, and decides which time the host uses.
 //
 // The other hosts' last reported times are advanced by boot time, so a jump of this host's clock shows at the first
-// reading. A response that took over 400 ms counts only if there is no earlier response.
+// reading. The time in another host's response is used only if the response took at most 400 ms, or if that host has
+// not responded before.
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
 	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed
@@ -251,8 +253,10 @@ func agrees(offset, with time.Duration) bool { return (offset - with).Abs() <= w
 
 // Reading is the machine's wall clock, and the result of its comparison with the other hosts.
 type Reading struct {
-	Wall    queue.Stamp   // the machine's wall clock
-	GoesBy  queue.Stamp   // the time in this host's timestamps; while Refused, the time that it would use
+	Wall queue.Stamp // the machine's wall clock
+	// GoesBy is the time that this host writes into timestamps. If Refused is set, it is the time that the host would
+	// write.
+	GoesBy  queue.Stamp
 	Offset  time.Duration // how far the median of the reachable hosts, this one included, is ahead of Wall
 	Asked   int           // the number of other hosts that are reachable
 	Refused bool          // the wall clock is not accepted, and calls fail with CLOCK_SKEW
@@ -300,7 +304,7 @@ func medians(offsets []time.Duration) (low, high time.Duration) {
 	return offsets[(n-1)/2], offsets[n/2]
 }
 
-// nearer returns the offset that is nearer to this host's clock.
+// nearer returns whichever of two offsets from this host's clock is closer to zero.
 func nearer(low, high time.Duration) time.Duration {
 	if low.Abs() < high.Abs() {
 		return low

@@ -28,10 +28,11 @@ type ShardClock struct {
 	mu      sync.Mutex
 	applied queue.Stamp
 	clock   queue.Stamp
-	at      time.Duration // the boot time at which clock was set
+	at      time.Duration // the time since boot at which s.clock was set
 }
 
-// Observe records the replicated clock that the replica has applied, at a boot time.
+// Observe records the value that the shard's replicated clock has in the replica's state. The argument at is the
+// present time since boot.
 func (s *ShardClock) Observe(applied queue.Stamp, at time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +92,8 @@ func (c *Clock) TimeOf(shard *ShardClock) (ShardTime, error) {
 	return shardTime(t, stamp), nil
 }
 
-// shardTime combines a host's time with a shard's clock. A host whose clock is uncompared does not advance the shard's.
+// shardTime combines a host's time with a shard's clock. A host that has not yet compared its clock with another host's
+// does not advance the shard's clock, which could never be set back.
 func shardTime(t hostTime, shard queue.Stamp) ShardTime {
 	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard), Suspect: t.suspect}
 	out.Wall = min(out.Stamp, t.latest)
@@ -112,7 +114,7 @@ func (t ShardTime) Lead() time.Duration {
 	return time.UnixMilli(int64(t.Stamp)).Sub(time.UnixMilli(int64(t.Wall)))
 }
 
-// InDoubt reports whether the right time may be much later than Stamp.
+// InDoubt reports whether the right time may be much later than t.Stamp, because the hosts' clocks are disputed.
 func (t ShardTime) InDoubt() bool { return t.Latest > t.Stamp+usualLeadMs }
 
 // After returns a timestamp that the shard reaches when d has passed, and not sooner.

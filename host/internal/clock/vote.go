@@ -27,7 +27,8 @@ const (
 	comparePoll      = 10 * time.Millisecond
 )
 
-// AwaitCompared is Compared, but waits a few seconds for the first comparison after the host's start.
+// AwaitCompared is like Compared, but after the host's start it waits a few seconds for the first comparison with
+// another host's clock.
 //
 // A publish waits in this way, because a slow clock would shorten the message's life.
 func (c *Clock) AwaitCompared() (queue.Stamp, error) {
@@ -60,11 +61,12 @@ func hasMajority(others []time.Duration) bool {
 }
 
 // possibleTimes returns the earliest and the latest time that may be right in a dispute. All values are offsets from
-// this host's wall clock. Times that a majority has confirmed earlier overrule wall clocks.
+// this host's wall clock. If any host has a time that a majority confirmed earlier, only such times count, and the wall
+// clocks are ignored.
 //
-// A tie without a confirmed time has a price. If the latest clock was wrong, messages published during the tie live
-// longer and show the wrong time. If the earliest clock was wrong, its correction may end the delays and dedup windows
-// that began during the tie.
+// If no host has a confirmed time, the range covers all the wall clocks, and a wrong one does some harm. If the latest
+// clock was wrong, messages published during the tie live longer and show the wrong time. If the earliest clock was
+// wrong, its correction may end the delays and dedup windows that began during the tie.
 func possibleTimes(others, confirmed []time.Duration) (earliest, latest time.Duration) {
 	if len(confirmed) == 0 {
 		return min(0, slices.Min(others)), max(0, slices.Max(others))

@@ -81,8 +81,9 @@ func (w *Waker) onlyColdOthers(p catalog.Placement, run *engine.Replica) (some b
 	return some
 }
 
-// expectCopies tells the tracker that the full replicas which stopped at the same entry are in sync. Publishes and the
-// witness then wait for those replicas from the first new entry on.
+// expectCopies tells the tracker that the full replicas which stopped at the same entry are in sync. From the first new
+// entry on, a publish then waits until those replicas have its entry, and the entry is held back from the witness until
+// then.
 func (w *Waker) expectCopies(p catalog.Placement, run *engine.Replica, note cold.Note) {
 	if !note.Cold || !tracker.ReportsCopies(run) {
 		return

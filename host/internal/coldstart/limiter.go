@@ -16,16 +16,16 @@ const (
 // for a while after the wake has ended (see wakePause).
 //
 // A short stall, such as a garbage collection, makes all wakes under way slow, and must not stop the host for long. So
-// the last of those wakes frees its slot soon, for a wake that tests the host, and each quick wake ends the pause of a
-// slow one.
+// the last of those wakes to end frees its slot soon, and the next wake shows whether the host is still slow. Each
+// quick wake then also frees one of the slots that slow wakes have left empty.
 type wakeLimiter struct {
 	mu       sync.Mutex
 	underWay int
 	paused   map[*time.Timer]bool // the pauses of slow wakes
 }
 
-// begin counts a wake that has taken a slot. The caller calls end with the number of running replicas, and free is
-// called after the pause.
+// begin counts a wake that has taken a slot. When the wake is over, the caller calls the returned function with the
+// number of running replicas. The limiter then pauses, and calls the function free to release the slot.
 func (p *wakeLimiter) begin(free func()) (end func(running int)) {
 	began := time.Now()
 	p.mu.Lock()

@@ -81,7 +81,7 @@ func (w *Waker) wakesFor(m *raftpb.Message) bool {
 }
 
 // release delivers the buffered messages in order, and returns them. Proposals and reads need a leader, and stay
-// buffered unless all is set.
+// buffered unless the argument all is true.
 func (w *Waker) release(k *wake, all bool) (delivered []raftpb.MessageBatch) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

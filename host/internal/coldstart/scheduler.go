@@ -43,13 +43,13 @@ type Scheduler struct {
 	peers     *peer.Peers
 	waker     *Waker
 
-	ready    task.Signal // a wake has ended, or the backlog has grown
+	ready    task.Signal // is notified when a wake has ended, or another replica must catch up
 	underWay atomic.Int64
-	limiter  wakeLimiter // delays the decrement of underWay
+	limiter  wakeLimiter // delays the decrement of s.underWay after a wake
 
 	// Only the goroutine of Run uses the following fields.
-	last      uint64                   // the shard of the backlog that was woken last
-	scheduled map[uint64]time.Duration // when each replica was woken that counts for maxScheduled
+	last      uint64                   // the shard that was last woken to catch up
+	scheduled map[uint64]time.Duration // by shard, the time of each wake that counts for maxScheduled
 }
 
 // NewScheduler returns a Scheduler that wakes nothing before Run.
@@ -110,8 +110,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 	}
 }
 
-// findLaggards adds a cold replica to the backlog if another host runs a full replica with a shorter log. That replica
-// may be unable to wake the shard: it does not campaign if it has missed its own promotion.
+// findLaggards queues a wake of this host's cold replica if another host runs a full replica with a shorter log. The
+// lagging replica may be unable to wake the shard itself: if it has missed the entry that made it a voter, it does not
+// campaign.
 func (s *Scheduler) findLaggards() {
 	if !s.summaries.On() {
 		return

@@ -56,8 +56,8 @@ func (s *Summaries) Current() bool { return s.listed.Load() && !s.hasChanges() }
 // On reports whether idle shards go cold. That takes a host with more than ColdAbove replicas, and a catalog at
 // LevelCold, which shows that every host can wake a replica.
 //
-// While idle shards go cold, a new shard is not started until its first use. Its creation is then one catalog command,
-// and the claims of first starts are batched.
+// While idle shards go cold, a new shard is not started until its first use. Its creation is then one catalog command.
+// The requests by which hosts ask the catalog to allow a replica's first start are batched.
 func (s *Summaries) On() bool { return s.OnIn(s.cache.Catalog()) }
 
 // OnIn is On for a given view of the catalog.
@@ -87,7 +87,7 @@ func (s *Summaries) Of(shard uint64, r catalog.Replica) (cold.Note, bool) {
 }
 
 // stored returns the summary that an earlier process has stored, if the replica's last index and term still match it. A
-// witness needs no stored summary, because it never acts first.
+// witness needs no stored summary, because it never wakes its shard, and only responds to the other replicas.
 func (s *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok bool) {
 	log := s.engine.RaftLog()
 	rec := s.journal.Get(datadir.ReplicaKey{Shard: shard, Replica: uint64(r.ID)})
@@ -110,8 +110,8 @@ func (s *Summaries) stored(shard uint64, r catalog.Replica) (note cold.Note, ok 
 		log.Term(shard, uint64(r.ID)) == note.Term
 }
 
-// ForRoster returns the summary of this host's cold replica of a shard, if there is one, and the result of On. It
-// implements fleetview.Options.Cold.
+// ForRoster returns the summary of this host's cold replica of a shard, if there is one, and whether idle shards go
+// cold (see On). It implements fleetview.Options.Cold.
 func (s *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
 	if !s.On() {
 		return own, false
@@ -124,7 +124,8 @@ func (s *Summaries) ForRoster(shard uint64) (own peer.ShardReport, on bool) {
 	return own, true
 }
 
-// Page returns the next changed summaries for another host. more is also true until all stored summaries are loaded.
+// Page returns the next changed summaries for another host. The result named more says that the host should ask again,
+// and is also true until all stored summaries are loaded.
 func (s *Summaries) Page(after uint64, limit int) (changes []peer.ShardReport, to uint64, more bool) {
 	listed := s.listed.Load()
 	changes, to, more = s.Table.Page(after, limit)
@@ -142,8 +143,8 @@ func (s *Summaries) Changed(shards []uint64) {
 	}
 }
 
-// EachChanged calls visit for the shards that Changed has queued. They stay queued until all are visited, so that
-// Current is false meanwhile.
+// EachChanged calls visit for the shards that Changed has queued. They stay queued until all are visited, so that the
+// method Current returns false meanwhile.
 func (s *Summaries) EachChanged(visit func(shard uint64)) {
 	s.mu.Lock()
 	shards := s.changed

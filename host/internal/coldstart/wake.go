@@ -85,7 +85,7 @@ type Waker struct {
 	opened   bool
 	starting int
 	waiting  int            // the number of wakes for calls
-	tenants  map[string]int // the same number for each tenant
+	tenants  map[string]int // the number of wakes for calls, by tenant
 
 	woken, refused atomic.Uint64
 }
@@ -94,17 +94,19 @@ type Waker struct {
 type wake struct {
 	cause  cause
 	tenant string
-	// needed is notified if a message or the reconciler needs the replica, so that the wake waits for no slot.
+	// needed is notified if a message or the reconciler needs the replica, so that the wake does not queue behind the
+	// wakes for calls (see wakesAtOnce).
 	needed  task.Signal
 	overdue chan struct{} // is closed when the start has taken startWithin
-	started chan struct{} // is closed when replica and err are set
+	started chan struct{} // is closed when the next two fields are set
 	replica queue.ReplicaID
 	err     error
 	done    chan struct{} // is closed when the shard has a leader, or the wait for one is over
 
 	mu   sync.Mutex
 	held []raftpb.MessageBatch
-	// passing lets messages through, except for proposals and reads. passingAll lets those through too.
+	// Once the field passing is set, messages go to the engine and are no longer buffered, except for proposals and
+	// reads. Once passingAll is set, those go to the engine too.
 	passing, passingAll bool
 }
 
@@ -169,7 +171,7 @@ func (w *Waker) Await(ctx context.Context, shard uint64) error {
 	if k == nil {
 		return err
 	}
-	// The wait takes at most half of the time, so that an error still reaches the caller.
+	// The wait takes at most half of the time until the deadline, so that an error still reaches the caller.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)

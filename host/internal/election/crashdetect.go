@@ -41,9 +41,10 @@ const (
 	// probeInterval is the least time between two probes of the same host. It bounds the cost of a flapping connection.
 	probeInterval = time.Second
 
-	// firstAttempt is the delay of a shard's first candidate. The candidate needs that time to apply the committed
-	// entries, or dragonboat would not let it campaign. Each further candidate follows attemptGap later, plus a random
-	// part of attemptGap / jitterDivisor. All candidates get electionRounds turns, until a leader is known.
+	// firstAttempt is how long a shard's first candidate waits before it campaigns. The candidate needs that time to
+	// apply the committed entries, or dragonboat would not let it campaign. Each further candidate follows attemptGap
+	// later, plus a random part of attemptGap / jitterDivisor. All candidates get electionRounds turns, until a leader
+	// is known.
 	firstAttempt   = 10 * time.Millisecond
 	attemptGap     = 100 * time.Millisecond
 	jitterDivisor  = 2
@@ -68,7 +69,7 @@ type CrashDetector struct {
 	crashes   atomic.Uint64 // the number of hosts that were found crashed
 	elections atomic.Uint64 // the number of elections that were started for their shards
 
-	probeInterval time.Duration // is the constant of that name, except in tests
+	probeInterval time.Duration // equals the constant probeInterval, except in tests
 	conns         Connections
 	refuses       func(ctx context.Context, address string) bool
 }
@@ -198,7 +199,8 @@ func (d *CrashDetector) others(but uint64) []uint64 {
 	return slices.DeleteFunc(d.roster.Others(), func(id uint64) bool { return id == but })
 }
 
-// ask asks the other hosts, in parallel, whether they have lost a host too, and adds those that have to agree.
+// ask asks the other hosts, in parallel, whether they have lost a host too, and adds each host that says yes to the set
+// agree.
 func (d *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64]bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -219,8 +221,9 @@ func (d *CrashDetector) ask(ctx context.Context, hostID uint64, agree map[uint64
 	calls.Wait()
 }
 
-// candidates returns the shards that a crashed host led, if this host's replica may lead them and the hosts in agree
-// hold a quorum. It skips the shards in begun, and adds the returned ones to begun.
+// candidates returns the shards that a crashed host led, if this host's replica may lead them and the hosts that have
+// noticed the crash (the set agree) hold a quorum. The set begun has the shards whose elections were already started.
+// Those are skipped, and the returned shards are added to the set.
 func (d *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) []candidate {
 	var out []candidate
 	for run := range d.engine.Replicas() {

@@ -20,8 +20,8 @@ import (
 // one counts.
 var firstElectionTries = []time.Duration{50 * time.Millisecond, 150 * time.Millisecond}
 
-// firstLeader returns the replica that campaigns first in a new shard, which is the first of turns. other is the
-// replica in whose name the TimeoutNow is sent.
+// firstLeader returns the replica that campaigns first in a new shard, which is the first in the list turns. The second
+// result is the replica in whose name the TimeoutNow is sent.
 func firstLeader(turns []catalog.Replica) (first queue.ReplicaID, other queue.ReplicaID) {
 	if len(turns) == 0 {
 		return 0, 0
@@ -45,8 +45,9 @@ func NewFirstElection(e *env.Env, o Options) *FirstElection {
 }
 
 // Begin is called after the first start of a replica. It tells the tracker to expect the other full replicas, and
-// campaigns if this replica is the one to lead. The campaign counts only in the term before the first election. byTurn
-// is false if shards go cold: the replica that a call has woken campaigns then, in package coldstart.
+// campaigns if this replica is the one to lead. Raft ignores the campaign if the shard has already had an election. The
+// argument byTurn is false on a host whose idle shards go cold. Begin does not campaign then, because package coldstart
+// lets the replica campaign that a call has woken.
 func (f *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn bool) {
 	if p.QueueID == 0 || run.Witness {
 		return

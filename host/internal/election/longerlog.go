@@ -43,7 +43,8 @@ func (v *voteRequests) received(m *raftpb.Message, index, term uint64) {
 func (v *voteRequests) refused(m *raftpb.Message) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	// A vote has moved the replica to the candidate's term, and a pre-vote names the term to come.
+	// The response must belong to the recorded request. A vote request moves the replica to the candidate's term, so
+	// the response has that term. A pre-vote request names a future term, so its rejection has a lower one.
 	current := m.Type == raftpb.RequestVoteResp && m.Term == v.term ||
 		m.Type == raftpb.RequestPreVoteResp && m.Term < v.term
 	if !current || v.shorter != m.To {
@@ -72,8 +73,8 @@ func (o *Observer) Sent(messages []raftpb.Message) {
 		if !m.Reject || m.Type != raftpb.RequestVoteResp && m.Type != raftpb.RequestPreVoteResp {
 			continue
 		}
-		// Among five voters, two that miss the leader are no quorum, and must not depose it. So a rejected pre-vote
-		// counts only among three.
+		// A rejected pre-vote shows that two replicas have lost the leader. Among five voters, those two are no quorum,
+		// and must not depose the leader. So a rejected pre-vote starts a campaign only in a shard of three voters.
 		needed := o.tracker.FollowersNeeded(m.ShardID)
 		if needed == 0 || needed > 1 && m.Type == raftpb.RequestPreVoteResp {
 			continue

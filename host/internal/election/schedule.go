@@ -17,15 +17,17 @@ type candidate struct {
 	run       *engine.Replica
 	oldLeader queue.ReplicaID
 	term      uint64
-	rank      int // this replica's place in the order of the ranks replicas that may lead
-	ranks     int
+	// rank is this replica's place in the order of campaigns, from 0. The field ranks is the number of replicas that
+	// may lead.
+	rank  int
+	ranks int
 
 	standings quarantine.Shard
 }
 
-// setRank decides in which order the replicas on the hosts in agree campaign. The order differs from shard to shard, so
-// that one host does not get all leaders. It returns false if those hosts have no quorum, or this host's replica may
-// not lead.
+// setRank sets this replica's place in the order of campaigns. Only the replicas on the given hosts, which agree that
+// the leader is lost, take part. The order differs from shard to shard, so that one host does not get all leaders. It
+// returns false if those hosts have no quorum, or this host's replica may not lead.
 func (c *candidate) setRank(p catalog.Placement, agree map[uint64]bool) bool {
 	voters, with := 0, 0
 	var may []queue.ReplicaID
@@ -77,7 +79,7 @@ func planElections(shards []candidate, random func() float64) []attempt {
 }
 
 // GoesFirst reports whether this host's replica may campaign at once, after its leader has fallen silent. It returns
-// false if another replica has the first turn. alive are the hosts whose votes can be expected.
+// false if another replica has the first turn. The set alive has the hosts whose votes can be expected.
 func GoesFirst(
 	p catalog.Placement, run *engine.Replica, oldLeader queue.ReplicaID, standings quarantine.Shard,
 	alive map[uint64]bool,

@@ -48,8 +48,9 @@ const (
 	applyTimeout = 500 * time.Millisecond
 )
 
-// Transfer asks for another leader of a shard that this host's replica leads or follows, and waits until that replica
-// knows the new leader. The new leader must be a sound full replica. After an error the transfer may still happen.
+// Transfer asks Raft to make the given replica the leader of a shard. This host's replica may be the leader or a
+// follower. Transfer waits until this host's replica knows the new leader. The new leader must be a sound full replica.
+// After an error the transfer may still happen.
 func (t *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.ReplicaID) error {
 	p, _ := t.roster.Placement(shard)
 	if r, ok := p.Replica(to); ok && r.Birth == catalog.BirthWitness {
@@ -97,7 +98,8 @@ func (t *LeaderTransfer) Drain(ctx context.Context) (led int) {
 	return int(failed.Load())
 }
 
-// HandOver is one attempt of PauseAndTransfer. The error is STALE_LEADER if this host does not lead the shard.
+// HandOver transfers the leadership of a shard by PauseAndTransfer, with a single attempt. The error is STALE_LEADER if
+// this host does not lead the shard.
 func (t *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
 	run, err := t.engine.FullReplica(shard)
 	if err != nil {
@@ -112,7 +114,7 @@ func (t *LeaderTransfer) HandOver(ctx context.Context, shard uint64, to queue.Re
 // PauseAndTransfer blocks a shard's proposals, waits for those in flight, and then transfers the leadership. The pause
 // is needed because Raft's transfer is one message, which a replica ignores while it has committed entries to apply.
 // Under load that is nearly always so, and the old leader would refuse every proposal for an election timeout, and then
-// lead on.
+// remain the leader.
 //
 // The engine would also drop the proposals that arrive during a transfer. Config.OnHandOver runs first, so that the
 // partition can finish its publishes and delay new ones (node/DESIGN.md#planned-stops).
@@ -140,7 +142,7 @@ func (t *LeaderTransfer) PauseAndTransfer(
 // awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to
 // learn the commit index and apply the entries.
 //
-// All followers then have every entry, even a spare (package flow).
+// All followers then have every entry, even a follower that no quorum needs, to which package flow sends entries late.
 func (t *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -179,8 +181,9 @@ func (t *LeaderTransfer) TakeFromUnreachable() {
 	for run := range t.engine.Replicas() {
 		leader, _ := t.engine.OwnLeader(run.Shard)
 		leaderHost, _ := t.roster.HostOf(run.Shard, leader)
-		// The leader must be heard, or be the host that is cut off. Otherwise two hosts that cannot hear each other
-		// would take the leadership back and forth.
+		// This host asks for the leadership only if it still gets the reports of the leader's host, or if that host is
+		// judged to be cut off from the fleet. Without this condition, two hosts that cannot hear each other would each
+		// blame the other, and take the leadership back and forth.
 		c := t.roster.Condition(leaderHost)
 		if t.roster.PeerCut(leaderHost) && (c.Heard || c.State == health.CutOff) && t.canTakeLead(run, leaderHost) {
 			if err := t.engine.RequestTransfer(run.Shard, run.ID); err != nil {

@@ -23,7 +23,8 @@ func (e *Engine) OnApplied(run *Replica, index queue.Index) {
 	run.idle.applied.Store(int64(e.Tasks.Uptime()))
 }
 
-// ObserveClock records the replicated clock that a replica has applied, from which Time continues.
+// ObserveClock records the replicated clock that a replica has applied. Engine.Time counts the shard's time on from
+// that value.
 func (e *Engine) ObserveClock(run *Replica, applied queue.Stamp) {
 	run.clock.Observe(applied, e.Clock.Boot())
 }
@@ -32,7 +33,8 @@ func (e *Engine) ObserveClock(run *Replica, applied queue.Stamp) {
 // false if the follower must apply more first. All followers of the host share one budget.
 func (e *Engine) AdmitEntries(run *Replica, m *raftpb.Message) bool {
 	committed := func() uint64 {
-		marks, _ := e.LogMarks(run.Shard) // 0 with a stock log: the leader then goes by the engine's reports
+		// The commit index is 0 if the host uses one of dragonboat's own logs, which do not tell it.
+		marks, _ := e.LogMarks(run.Shard)
 		return marks.Commit
 	}
 	return e.backlogs.Admit(&run.backlog, m, run.applied.Load, committed)

@@ -66,7 +66,7 @@ type Engine struct {
 	Clock *clock.Clock
 	OnUse func(*Replica) // wakes a sleeping replica before it is given work
 
-	// Open sets the fields from here to deliver.
+	// Open sets the following fields, up to and including e.deliver.
 	nodeHost *dragonboat.NodeHost
 	sender   *flow.Sender
 	raftLog  atomic.Pointer[wal.Log] // see RaftLog
@@ -74,7 +74,7 @@ type Engine struct {
 	diskHasFailed bool
 	deliver       atomic.Pointer[func(raftpb.Message)] // hands a message to the engine
 
-	conflictAt atomic.Int64 // when conflict last logged, in Unix seconds
+	conflictAt atomic.Int64 // when Engine.conflict last logged, in Unix seconds
 }
 
 // New returns an engine that runs nothing yet. It touches no file and no port before Open.
@@ -125,8 +125,8 @@ func (e *Engine) FullReplica(shard uint64) (*Replica, error) {
 	return r.(*Replica), nil
 }
 
-// using is FullReplica for a replica that is about to get a proposal or a read. It wakes a replica that sleeps, and
-// keeps the replica from going cold.
+// using returns the same as FullReplica, for a caller that is about to propose or read. It wakes a replica that sleeps,
+// and keeps the replica from going cold.
 func (e *Engine) using(shard uint64) (*Replica, error) {
 	run, err := e.FullReplica(shard)
 	if err != nil {
@@ -160,12 +160,13 @@ func (e *Engine) SelfReplica(shard uint64) (queue.ReplicaID, bool) {
 	return r.(*Replica).ID, true
 }
 
-// LogMarks says how far a replica's Raft log is on this host's disk. Commit is the commit index that this host knows,
-// and may be in memory only.
+// LogMarks holds three indexes of a replica's Raft log. Last is the index of the last entry on this host's disk, and
+// Snapshot that of the newest snapshot record. Commit is the commit index that this host knows, and may be in memory
+// only.
 type LogMarks struct{ Commit, Last, Snapshot uint64 }
 
-// LogMarks returns the marks of this host's replica at one moment. It returns false if the replica does not run, or if
-// RaftLog is nil.
+// LogMarks returns the commit index, last index and snapshot index of this host's replica, all read at one moment. It
+// returns false if the replica does not run, or if RaftLog is nil.
 func (e *Engine) LogMarks(shard uint64) (LogMarks, bool) {
 	l := e.raftLog.Load()
 	id, ok := e.SelfReplica(shard)
@@ -176,7 +177,7 @@ func (e *Engine) LogMarks(shard uint64) (LogMarks, bool) {
 	return LogMarks{Commit: r.Commit, Last: r.Last, Snapshot: r.SnapshotIndex}, ok
 }
 
-// Stamp returns the timestamp for a shard's next command, which is the Stamp of Time.
+// Stamp returns the timestamp for a shard's next command. That is the field Stamp of what Engine.Time returns.
 func (e *Engine) Stamp(shard uint64) (queue.Stamp, error) {
 	t, err := e.Time(shard)
 	return t.Stamp, err
@@ -229,8 +230,8 @@ func (e *Engine) Inject(m raftpb.Message) {
 	(*deliver)(m)
 }
 
-// Connect gives the engine its own handler of arriving messages, which Inject calls. The transport's factory calls
-// Connect, because only the factory is given that handler.
+// Connect stores dragonboat's handler of arriving messages, so that Inject can call it. The transport's factory calls
+// Connect, because dragonboat gives that handler only to the factory.
 func (e *Engine) Connect(requests raftio.MessageHandler, deployment uint64) {
 	deliver := func(m raftpb.Message) {
 		requests(raftpb.MessageBatch{

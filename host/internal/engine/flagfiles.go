@@ -13,7 +13,7 @@ import (
 	"github.com/tierq/tierq/host/internal/datadir"
 )
 
-// engineIDFile is the flag file in which the engine records its NodeHostID.
+// engineIDFile is the small file in which the engine records its NodeHostID.
 const engineIDFile = "NODEHOST.ID"
 
 var errFlagChecksum = errors.New("does not match its checksum")
@@ -32,9 +32,10 @@ func readFlagFile(path string) ([]byte, error) {
 	return data, nil
 }
 
-// CheckFlagFiles repairs the flag files of a first start that a crash has interrupted. Dragonboat writes these two
-// files in place, and only if they are missing. unused says that the host has never had a replica: there are no data
-// that the files could protect then, so a damaged file is removed. For any other host, a damaged file is an error.
+// CheckFlagFiles repairs the two small files in which dragonboat records the machine and the host that own its
+// directory. A crash during the first start can leave them damaged for good, because dragonboat writes them in place,
+// and only if they are missing. The argument unused says that the host has never had a replica: there are no data that
+// the files could protect then, so a damaged file is removed. For any other host, a damaged file is an error.
 func (e *Engine) CheckFlagFiles(unused bool) error {
 	for _, name := range []string{statusFile, engineIDFile} {
 		path := filepath.Join(e.DataDir, datadir.RaftDir, name)

@@ -50,7 +50,8 @@ func (fs *engineFS) PathJoin(elem ...string) string {
 	return fs.FS.PathJoin(elem...)
 }
 
-// MkdirAll leaves out the temporary directory, which the engine makes only for the snapshots of witnesses.
+// MkdirAll does not create the system's temporary directory, which the engine asks for only for the snapshots of
+// witnesses.
 func (fs *engineFS) MkdirAll(dir string, perm os.FileMode) error {
 	if dir == os.TempDir() {
 		return nil

@@ -8,8 +8,8 @@ import (
 )
 
 // gate keeps calls out of the engine while the engine closes and frees what they use. It works like a read-write lock
-// whose readers fail instead of waiting. They must not wait, because a call inside may wait for the engine's own
-// goroutines, which enter too.
+// whose readers fail instead of waiting. They must not wait, because that could deadlock: a call that has passed the
+// gate may be waiting for one of the engine's own goroutines, which must pass the gate too.
 type gate struct {
 	inside atomic.Int64 // the number of calls inside, plus gateClosed once the gate is closed
 	empty  task.Signal  // is notified when the last call has left a closed gate

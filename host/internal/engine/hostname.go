@@ -50,7 +50,7 @@ func adoptHostname(dir, hostname string) (former string, err error) {
 	if err != nil {
 		return "", err
 	}
-	// The comparison minds the case. Dragonboat ignores the case in its record, but not in the directory's name.
+	// The comparison is case-sensitive. Dragonboat ignores the case in its record, but not in the directory's name.
 	if status.Hostname == "" || status.Hostname == hostname {
 		return "", nil
 	}
@@ -141,7 +141,7 @@ func writeStatus(path string, status raftpb.RaftDataStatus) error {
 	return datadir.SyncDirectory(filepath.Dir(path))
 }
 
-// statusHash is the engine's checksum of a flag file: the second half of the body's MD5.
+// statusHash is the engine's checksum of a file such as statusFile: the second half of the body's MD5.
 func statusHash(body []byte) []byte {
 	sum := md5.Sum(body)
 	return append([]byte(nil), sum[len(sum)-statusHashBytes:]...)

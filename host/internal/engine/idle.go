@@ -10,7 +10,9 @@ import (
 // idleness records when a running replica was last needed, as the host's uptime.
 type idleness struct {
 	applied atomic.Int64 // when the replica started, or last applied an entry
-	touched atomic.Int64 // when a call or a message last needed the replica; stopping once it goes cold
+	// touched is when a call or a message last needed the replica. It holds the constant stopping once the replica goes
+	// cold.
+	touched atomic.Int64
 	rest    atomic.Uint32
 }
 
@@ -38,8 +40,9 @@ func (r *Replica) TouchedAt() time.Duration { return time.Duration(r.idle.touche
 // AppliedAt returns the uptime at which the replica last applied an entry, or else was started.
 func (r *Replica) AppliedAt() time.Duration { return time.Duration(r.idle.applied.Load()) }
 
-// BeginStop makes every later Touch fail, unless a Touch has come since TouchedAt returned touched. A call therefore
-// either keeps the replica running, or learns that the replica goes cold.
+// BeginStop makes every later Touch fail, and returns true. The argument is an earlier result of TouchedAt. If a Touch
+// has come since then, BeginStop changes nothing and returns false. A call therefore either keeps the replica running,
+// or learns that the replica goes cold.
 func (r *Replica) BeginStop(touched time.Duration) bool {
 	return r.idle.touched.CompareAndSwap(int64(touched), stopping)
 }
@@ -47,7 +50,8 @@ func (r *Replica) BeginStop(touched time.Duration) bool {
 // Stopping reports whether BeginStop has succeeded.
 func (r *Replica) Stopping() bool { return r.idle.touched.Load() == stopping }
 
-// Rest returns whether the replica could go cold, as the reports to the other hosts say.
+// Rest returns whether the replica is busy, is willing to go cold, or wants to. This host reports that to the other
+// hosts.
 func (r *Replica) Rest() peer.Rest { return peer.Rest(r.idle.rest.Load()) }
 
 // SetRest sets the result of Rest.

@@ -38,7 +38,7 @@ func (c *leaderCache) set(shard uint64, l leadership) {
 	c.changed.Signal()
 }
 
-// get returns a shard's last announced leader. Its replica is 0 if no leader is known.
+// get returns a shard's last announced leader. The result's replica id is 0 if no leader is known.
 func (c *leaderCache) get(shard uint64) leadership {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +103,7 @@ func (e *Engine) RequestTransfer(shard uint64, to queue.ReplicaID) error {
 }
 
 // Campaign makes a local replica start an election at once, by a TimeoutNow message in the name of another voter. The
-// replica ignores the message if it has left the given term.
+// replica ignores the message if it has reached a later term than the given one.
 func (e *Engine) Campaign(p catalog.Placement, run *Replica, term uint64) {
 	from := run.ID
 	if i := slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool { return r.ID != run.ID && r.Votes() }); i >= 0 {
@@ -122,7 +122,8 @@ func (e *Engine) SetLeader(shard uint64, leader queue.ReplicaID, term uint64) {
 	e.leaders.set(shard, leadership{leader, term})
 }
 
-// AnnouncedLeader returns the leader of the engine's last event for a shard. The event may be ahead of the replica.
+// AnnouncedLeader returns the leader that dragonboat named in its last leader-change event for a shard. Dragonboat
+// sends that event before the local replica acts on the change, so the replica may not know this leader yet.
 func (e *Engine) AnnouncedLeader(shard uint64) queue.ReplicaID { return e.leaders.get(shard).replica }
 
 // LeaderChanged returns a channel that is closed at the next change of any shard's leader. A waiter takes the channel

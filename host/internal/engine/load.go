@@ -54,6 +54,6 @@ func (l *writeLoad) advanceLocked(now time.Duration) {
 	l.second = max(l.second, second)
 }
 
-// Busy reports whether the host has lately written, or started replicas, so much that its load may explain a late
-// commit.
+// Busy reports whether the host has lately written so much, or started so many replicas, that its load may explain a
+// late commit.
 func (e *Engine) Busy() bool { return e.progress.load.isHigh(e.Tasks.Uptime()) }

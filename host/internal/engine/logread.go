@@ -19,7 +19,8 @@ import (
 // pass ends. Most of their bodies are never used. Each kind of read gets its own size limit here, so that bodilessLog
 // can tell a read's purpose from its limit.
 const (
-	// offerBytes is the limit of a read for a follower that lags. A single larger entry is still read.
+	// offerBytes is the size limit when the leader reads entries to send to a follower that lags. A single larger entry
+	// is still read.
 	offerBytes = applyBytes + 1
 	// applyBytes is the limit of a read for the state machine.
 	applyBytes = 4 << 20
@@ -44,7 +45,9 @@ type bodilessLog struct {
 	// term returns the term of an entry without reading its body, or 0 if the entry must be read.
 	term func(shard, replica, index uint64) (uint64, error)
 
-	offered atomic.Uint64 // the bytes read for followers in this pass; the save at the end of each pass resets it
+	// offered counts the bytes read for followers in the step worker's present pass over its replicas. The save at the
+	// end of each pass resets it.
+	offered atomic.Uint64
 }
 
 // SaveRaftState implements raftio.ILogDB.
@@ -88,14 +91,15 @@ func (l *bodilessLog) readOffer(into []raftpb.Entry, size, shard, replica, low, 
 	l.offered.Add(size)
 	dropBodies(entries, l.committed(shard, replica), flow.Omit)
 	if size > limit {
-		// The engine would mistake a short result below its own limit for a gap in the log.
+		// The read has stopped at a size limit that may be lower than the engine's. The engine would mistake the
+		// missing entries for a gap in the log, so it is told that its own limit was exceeded.
 		size = max(size, offerBytes+1)
 	}
 	return entries, size, nil
 }
 
-// dropBodies calls drop for the entries up to an index. A change of membership keeps its body as a copy, because the
-// original would keep its whole log record in memory.
+// dropBodies calls the function drop for each entry up to an index that has a body. A change of membership keeps its
+// body, which is copied, because the original slice would keep its whole log record in memory.
 func dropBodies(entries []raftpb.Entry, upTo uint64, drop func(*raftpb.Entry)) {
 	for i := 0; i < len(entries) && entries[i].Index <= upTo; i++ {
 		if e := &entries[i]; e.IsConfigChange() {

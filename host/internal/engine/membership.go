@@ -58,7 +58,8 @@ func readFailed(shard uint64, err error) *code.Error {
 	return e
 }
 
-// HostsOf converts a map of dragonboat's membership, from replica to target, into a map from replica to host id.
+// HostsOf converts a map of dragonboat's membership, from replica id to dragonboat's name of the host (see Target),
+// into a map from replica to host id.
 func HostsOf(targets map[uint64]string) map[queue.ReplicaID]uint64 {
 	out := make(map[queue.ReplicaID]uint64, len(targets))
 	for replica, target := range targets {

@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// Gatherer returns the Raft engine's own series (dragonboat_*), which are one set for the process. All are
-// untyped. A replica's series end when the replica stops.
+// Gatherer returns the Raft engine's own series (dragonboat_*), which are one set for the process. All are untyped. A
+// replica's series end when the replica stops.
 func Gatherer() prometheus.Gatherer { return prometheus.GathererFunc(gatherEngine) }
 
 func gatherEngine() ([]*dto.MetricFamily, error) {

@@ -29,7 +29,8 @@ func (l *hostList) add(r *openHost) {
 	l.all = append(l.all, r)
 }
 
-// remove waits for lines that are being written, so the host's logger gets none afterwards.
+// remove takes a host off the list. It waits for the log lines that are being written, so the host's logger gets none
+// afterwards.
 func (l *hostList) remove(r *openHost) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -100,7 +100,8 @@ func (f timedLogFactory) Create(
 	return timedLog{f.wrap(log), f.progress, f.saved}, nil
 }
 
-// timedLog times each save for progress, and passes the durable updates to saved.
+// timedLog wraps the Raft log. It records in l.progress when each save begins and ends, so that the health monitor
+// notices a stalled disk. After each successful save, it calls l.saved with the updates that are now durable.
 type timedLog struct {
 	raftio.ILogDB
 	progress *progress
@@ -128,7 +129,8 @@ func (l timedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	return err
 }
 
-// savedBytes returns the size of the commands in a save. durable reports whether the save has entries, and so an fsync.
+// savedBytes returns the size of the commands in a save. The second result reports whether the save has any entries,
+// and so needs an fsync.
 func savedBytes(updates []raftpb.Update) (bytes int, durable bool) {
 	for i := range updates {
 		for j := range updates[i].EntriesToSave {
@@ -139,7 +141,8 @@ func savedBytes(updates []raftpb.Update) (bytes int, durable bool) {
 }
 
 // Waits returns how long the oldest unfinished save has waited for the disk, and how long the engine has made no
-// progress for another reason. Time before the uptime from does not count.
+// progress for another reason. The argument is an uptime of the host, and any waiting before that moment does not
+// count.
 func (e *Engine) Waits(from time.Duration) (disk, engine time.Duration) {
 	return e.progress.waits(from)
 }

@@ -245,7 +245,8 @@ func (e *Engine) timeout(ctx context.Context, shard uint64) (time.Duration, erro
 	}
 	left := time.Until(deadline)
 	if left < e.shortest() {
-		// The caller's earlier attempts have used the time up, so the missing leader is the real cause.
+		// If the shard has no leader, the caller has probably spent its time on earlier attempts that failed for that
+		// reason. The error then names the missing leader, and not the deadline.
 		if leader, _ := e.OwnLeader(shard); leader == 0 {
 			return 0, NoLeader(shard, nil)
 		}

@@ -24,8 +24,9 @@ func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 }
 
 // readSlots are the two buffers in which dragonboat queues a replica's read requests. Dragonboat never clears a slot. A
-// finished request goes back to a pool, and is then reused by another replica, to which it may point for good. So each
-// stopped replica would keep later replicas in memory, at 250 KB each, unless its slots are cleared.
+// finished request goes back to a pool, and is then reused by another replica. The old slot still points to the
+// request, and the request may point to that other replica for good. So each stopped replica would keep later replicas
+// in memory, at 250 KB each, unless its slots are cleared.
 type readSlots [2][]*dragonboat.RequestState
 
 // readSlotsOf finds the slots of a running replica. They are empty if the replica has stopped.
@@ -48,9 +49,9 @@ func privateField[T any](of reflect.Value, name string) *T {
 	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Interface().(*T)
 }
 
-// dropReadyMarks removes a stopped shard from the sets that dragonboat fills at each start and stop, and never reads. A
-// deleted queue would otherwise keep about 200 bytes until the host stops. The result is the number of sets that had
-// the shard.
+// dropReadyMarks removes a stopped shard from dragonboat's private sets of shards that are ready for work. Dragonboat
+// adds a shard to these sets at each start and stop, and never reads or empties them. A deleted queue would otherwise
+// keep about 200 bytes until the host stops. The result is the number of sets that had the shard.
 func dropReadyMarks(nh *dragonboat.NodeHost, shard uint64) (dropped int) {
 	e := reflect.ValueOf(nh).Elem().FieldByName("engine").Elem()
 	for _, work := range []reflect.Value{
@@ -91,7 +92,8 @@ func requestClock(nh *dragonboat.NodeHost, shard uint64) uint64 {
 // setRequestClock gives a replica that has just started the engine's present tick. The replica would otherwise count
 // from 0 until its first tick, jump to the engine's count, and fail all its pending requests as timed out.
 func (e *Engine) setRequestClock(run *Replica) {
-	// Several replicas are asked, because a replica's clock stands still while it installs a snapshot.
+	// The highest tick of several running replicas is used, because a replica's clock stands still while it installs a
+	// snapshot.
 	const asked = 4
 	var tick uint64
 	n := 0

@@ -24,8 +24,8 @@ const targetPrefix = "74696572-7100-800"
 // targetDigits is the length of what follows the prefix, H-8HHH-HHHHHHHHHHHH.
 const targetDigits = 19
 
-// Target returns the target of a host. Host ids begin at 1; the target of 0 is not one that ParseTarget
-// accepts.
+// Target returns the UUID by which dragonboat names a host, which dragonboat calls a target. Host ids begin at 1, so
+// ParseTarget refuses the result for 0.
 func Target(hostID uint64) string {
 	var b [len(targetPrefix) + targetDigits]byte
 	n := copy(b[:], targetPrefix)
@@ -43,7 +43,8 @@ func Target(hostID uint64) string {
 	return string(b[:])
 }
 
-// ParseTarget returns the host that a target names. It accepts exactly what Target returns for ids from 1.
+// ParseTarget returns the id of the host that a target, dragonboat's UUID for a host, names. It accepts exactly what
+// Target returns for ids from 1.
 func ParseTarget(target string) (hostID uint64, err error) {
 	digits, ok := strings.CutPrefix(target, targetPrefix)
 	if !ok || len(digits) != targetDigits {
@@ -76,9 +77,9 @@ var (
 	ErrUnknownHost    = errors.New("address of the host is unknown")
 )
 
-// Registry tells one NodeHost where the others are. A replica lives on a host, for ever; a host has an
-// address, which may change at any time. The engine supplies the first relation, from memberships and from
-// the messages that arrive; SetHost the second, from the catalog and from the configuration's seeds.
+// Registry tells one NodeHost where the others are. A replica stays on one host for ever, and a host has an address,
+// which may change at any time. The engine tells the Registry each replica's host, which it learns from memberships and
+// from arriving messages. SetHost tells it each host's address, which comes from the catalog or from the configuration.
 //
 // # What NodeHostConfig must hold
 //
@@ -88,8 +89,8 @@ var (
 //	Expert.NodeRegistryFactory: registry.Factory()
 //	DefaultNodeRegistryEnabled: false, and Gossip empty. Both together are refused.
 //	RaftAddress:                host:port, this host's own address as SetHost on the others has it: an IPv4 address
-//	                            or a host name, port 1 to 65535 (the engine accepts neither IPv6 nor port 0). Not
-//	                            identity any more: it may differ at each start.
+//	                            or a host name, port 1 to 65535 (the engine accepts neither IPv6 nor port 0).
+//	                            It does not identify the host, and may differ at each start.
 //	ListenAddress:              optional, same form, if it is not RaftAddress.
 //
 // Initial members of StartReplica, and the target of every membership change, are then Target(hostID): the
@@ -109,10 +110,10 @@ var (
 //  1. every replica's host id is ≥ 1;
 //  2. every known host has a non-empty address.
 type Registry struct {
-	// OnConflict, if not nil, is told when something claims that a replica lives on another host than the one
-	// first learned: a copied data directory, or two hosts configured with one id. The first claim stands.
-	// Set it before the NodeHost is made. It is called for every message of such a sender, on the receiving
-	// goroutine: it must return fast and must not call the Registry.
+	// OnConflict, if not nil, is told when something claims that a replica lives on another host than the one first
+	// learned: a copied data directory, or two hosts configured with one id. The Registry keeps the host that it
+	// learned first. Set it before the NodeHost is made. It is called for every message of such a sender, on the
+	// receiving goroutine: it must return fast and must not call the Registry.
 	OnConflict func(shardID, replicaID, hostID, claimedHostID uint64)
 
 	mu       sync.RWMutex

@@ -21,11 +21,11 @@ type Replica struct {
 	session *client.Session
 	reads   readSlots // only Start and Stop use it
 	clock   clock.ShardClock
-	state   liveState // is opened only for a full replica of a queue
+	state   liveState // the state machine; set only for a full replica of a queue
 	usage   lastUsage
 	backlog flow.Backlog // the entries that a follower has received and not applied
 	idle    idleness
-	slots   []any // the state of other parts, by the index of their Slot
+	slots   []any // the values that other packages keep for this replica; see Slot
 
 	starved   atomic.Bool   // see Starved
 	withheld  atomic.Bool   // the replica must serve nothing
@@ -64,7 +64,7 @@ func (r *Replica) Recovered() uint64 { return r.recovered.Load() }
 // SetRecovered records that the engine has installed the snapshot at an index.
 func (r *Replica) SetRecovered(index uint64) { r.recovered.Store(index) }
 
-// Withheld reports whether the replica must serve nothing, because of a quarantine, a dispute or a missing proof.
+// Withheld reports whether the replica must serve nothing, because it is quarantined, disputed or unproven.
 func (r *Replica) Withheld() bool { return r.withheld.Load() }
 
 // SetWithheld sets the result of Withheld, and reports whether that result has changed.
@@ -72,7 +72,7 @@ func (r *Replica) SetWithheld(withheld bool) (changed bool) {
 	return r.withheld.Swap(withheld) != withheld
 }
 
-// Starved reports whether the homes on this replica cannot renew their lease.
+// Starved reports whether the homes on this replica cannot renew the home lease, without which they may not deliver.
 func (r *Replica) Starved() bool { return r.starved.Load() }
 
 // SetStarved sets the result of Starved.
@@ -81,8 +81,8 @@ func (r *Replica) SetStarved(starved bool) { r.starved.Store(starved) }
 // State returns the state of a queue's full replica, from the time that the engine opens it until CloseState.
 func (r *Replica) State() (queue.Reader, bool) { return r.state.get() }
 
-// WithState calls f with the replica's state, unless CloseState was called. The host's callbacks run inside it, so none
-// of them follows the callback for the replica's stop.
+// WithState calls f with the replica's state, unless CloseState was called. The host makes its callbacks about a
+// replica through WithState, so none of them follows the callback for the replica's stop.
 func (r *Replica) WithState(f func(queue.Reader)) { r.state.call(f) }
 
 // CloseState waits for the calls of WithState, and makes later ones do nothing. It reports whether the state was open.
@@ -174,8 +174,8 @@ func (r *Replica) LastEntry() (index, term uint64) {
 	return r.lastIndex, r.lastTerm
 }
 
-// Flush makes the replica's state durable, ahead of a snapshot. Dragonboat's own sync pauses the shard's apply, and
-// after this call has only a short flush to wait for.
+// Flush makes the replica's state durable, ahead of a snapshot. Dragonboat syncs the state itself for the snapshot, and
+// pauses the shard's apply meanwhile. After Flush that pause is short, because little is left to write.
 func (r *Replica) Flush() {
 	if reader, ok := r.state.get(); ok {
 		reader.(*queue.QueueStateMachine).Shard().Sync()

@@ -59,8 +59,8 @@ type SoftSetting struct {
 	Value   uint64
 }
 
-// softVariable binds a setting to dragonboat's variable. many is the value for hosts with many shards, or 0 if that is
-// the usual value.
+// softVariable binds a setting to dragonboat's variable. The field many is the value for hosts with many shards, or 0
+// if that is the usual value.
 type softVariable struct {
 	SoftSetting
 	variable *uint64
@@ -78,12 +78,13 @@ func softVariables() []softVariable {
 		{SoftSetting{"IncomingReadIndexQueueLength", 4096, 256}, &engineReadIndexQueue, 64},
 		// Each replica has two arrays of this many 304-byte messages, which is most of its memory. Below 256, a busy
 		// replica drops heartbeats and loses its leader while the step worker waits for an fsync. The profile for many
-		// shards can use a quarter, because its timeouts are four times as long.
+		// shards can use a quarter of that length, because its timeouts are four times as long.
 		{SoftSetting{"ReceiveQueueLength", 1024, 256}, &engineReceiveQueue, 64},
 		// The registry gives each host one send queue, where dragonboat would have four. That queue must hold the
 		// heartbeats of all shards at once.
 		{SoftSetting{"SendQueueLength", 2048, 8192}, &engineSendQueue, 0},
-		// Each stripe of a replica's table of pending proposals owns a map and a 5 KB random source.
+		// A replica's table of pending proposals is split into this many parts. Each part owns a map and a 5 KB random
+		// source.
 		{SoftSetting{"PendingProposalShards", 16, 2}, &engineProposalShards, 1},
 		// The engine allocates a new slice of this many entries whenever a replica has applied all that it has.
 		{SoftSetting{"InMemEntrySliceSize", 512, 4}, &engineEntrySlice, 0},
@@ -95,8 +96,8 @@ func softVariables() []softVariable {
 		// The interval is in ms, and in effect turns the periodic sync off. Each such sync would pause a shard's apply
 		// for a whole flush. The store flushes by age instead.
 		{SoftSetting{"SyncTaskInterval", 180_000, 30 * 24 * 3_600_000}, &engineSyncInterval, 0},
-		// The engine keeps about 9 MiB of a broken snapshot stream for this many seconds. Package transport gives a
-		// stream up sooner, so the default would only let a flapping link fill the memory.
+		// The engine keeps about 9 MiB of a broken snapshot stream for this many seconds. Package transport abandons a
+		// silent stream sooner than that, so the default would only let a flapping link fill the memory.
 		{SoftSetting{"SnapshotChunkTimeoutTick", 900, 90}, &engineChunkTimeout, 0},
 	}
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // SnapshotWithoutCompaction saves a snapshot record for a shard, and keeps the whole log. It ignores errors, because
-// its caller only wants to shorten a scan of the log. The caller must be inside Enter and Leave.
+// its caller only wants to shorten a scan of the log. The caller must have called Engine.Enter, so that the engine
+// stays open.
 func (e *Engine) SnapshotWithoutCompaction(ctx context.Context, shard uint64) {
 	ctx, cancel := context.WithTimeout(ctx, e.RoundTimeout(moves.AttemptTimeout))
 	defer cancel()
@@ -22,7 +23,7 @@ func (e *Engine) SnapshotWithoutCompaction(ctx context.Context, shard uint64) {
 }
 
 // SnapshotAndCompact saves a snapshot record for a shard, and has the engine remove the log's entries up to an index.
-// The entries go in the replica's next step.
+// The engine removes them later, the next time that its step worker runs the replica.
 func (e *Engine) SnapshotAndCompact(ctx context.Context, shard, to uint64) error {
 	if !e.gate.enter() {
 		return task.ShuttingDown()
@@ -44,8 +45,8 @@ func (e *Engine) FoldWitness(shard uint64, id queue.ReplicaID) error {
 	return log.FoldWitness(shard, uint64(id))
 }
 
-// RequestSnapshot asks the engine for a snapshot record, and does not wait for it. The caller must be inside Enter and
-// Leave, or be one of the host's tasks.
+// RequestSnapshot asks the engine for a snapshot record, and does not wait for it. The caller must have called
+// Engine.Enter, or be one of the host's tasks.
 func (e *Engine) RequestSnapshot(shard uint64, o dragonboat.SnapshotOption, timeout time.Duration) error {
 	_, err := e.nodeHost.RequestSnapshot(shard, o, e.RoundTimeout(timeout))
 	return err

@@ -20,9 +20,9 @@ func (e *Engine) changeCount(shard uint64, change int64) {
 	e.progress.count(shard, change)
 }
 
-// Start adds a replica to the running ones, and calls start, which must call one of the NodeHost's Start methods. The
-// replica is added first, because the engine's callbacks look it up before start returns. After an error the replica is
-// removed again. The caller serializes the starts and stops of one shard.
+// Start adds a replica to the running ones, and calls the function start, which must call one of the NodeHost's Start
+// methods. The replica is added first, because the engine's callbacks look it up before start returns. After an error
+// the replica is removed again. The caller serializes the starts and stops of one shard.
 func (e *Engine) Start(run *Replica, start func(*dragonboat.NodeHost) error) error {
 	run.session = e.nodeHost.GetNoOPSession(run.Shard)
 	e.replicas.Store(run.Shard, run)

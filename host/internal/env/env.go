@@ -16,13 +16,14 @@ type Options struct {
 	DataDir string
 	Log     *zap.Logger
 
-	// RTT is the engine's tick. ElectionTicks and HeartbeatTicks count such ticks.
+	// RTT is the duration of one tick of the engine. ElectionTicks and HeartbeatTicks count such ticks.
 	RTT                           time.Duration
 	ElectionTicks, HeartbeatTicks uint64
 
 	ProposeTimeout    time.Duration
 	ReconcileInterval time.Duration
-	// ReportInterval is how often hosts report to one another. A host that has not reported for Silence counts as dead.
+	// ReportInterval is how often hosts report to one another. A host that has not reported for the duration Silence
+	// counts as dead.
 	ReportInterval, Silence time.Duration
 }
 
@@ -31,7 +32,7 @@ type Env struct {
 	Options
 	// Tasks runs the host's goroutines. Its context ends when the host closes.
 	Tasks *task.Group
-	// Reconcile asks the reconciler for a round over all running replicas.
+	// Reconcile is notified to make the reconciler check all running replicas now.
 	Reconcile task.Signal
 }
 

@@ -71,8 +71,9 @@ func (c *Compactor) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
 	return logs, heldBytes
 }
 
-// compactionIndexes returns the index up to which a replica's log may be compacted, for each depth. A follower also
-// keeps the entries that other replicas need, because it may lead next.
+// compactionIndexes returns the index up to which a replica's log may be compacted, for each compactionDepth, that is,
+// for each choice of the lagging replicas to keep entries for. A follower also keeps the entries that other replicas
+// need, because it may lead next.
 func (c *Compactor) compactionIndexes(log *wal.Log, run *engine.Replica) (index [compactionDepths]uint64) {
 	if run.Shard == catalog.ShardID { // The catalog's snapshot is small, so its log is kept for no replica.
 		marks, _ := log.Marks(run.Shard, uint64(run.ID))
@@ -104,15 +105,16 @@ func (c *Compactor) compactionIndexes(log *wal.Log, run *engine.Replica) (index 
 	return index
 }
 
-// Shrink begins to compact a replica's log from size bytes down to limit, before the replica goes cold. It keeps the
-// entries that another full replica still needs, and then does nothing, unless force is set.
+// Shrink begins to compact a replica's log from its present size down to the given limit, both in bytes, before the
+// replica goes cold. If another full replica still needs some of the entries, Shrink does nothing, unless the argument
+// force is true.
 func (c *Compactor) Shrink(run *engine.Replica, size, limit int64, force bool) {
 	log, to := c.engine.RaftLog(), run.Applied()
 	if compactions.Of(run).byBytes.Load() || c.compactionIndexes(log, run)[keepForAll] < to && !force {
 		return
 	}
 	if _, below := log.Prefix(run.Shard, uint64(run.ID), to-1, math.MaxInt64); size-below <= limit {
-		to-- // That compaction needs no further entry.
+		to-- // Keeping the last entry saves the empty command that compactTo would otherwise have to propose.
 	}
 	c.beginCompaction(log, plannedCompaction{shard: run.Shard, maxIndex: to, bytes: math.MaxInt64})
 }
@@ -140,7 +142,7 @@ func (c *Compactor) beginCompaction(log *wal.Log, cut plannedCompaction) {
 			task.Pause(ctx, time.Second)
 			return
 		}
-		// The engine removes the entries in the replica's next step.
+		// The engine removes the entries only when its step worker next runs the replica, so wait for that.
 		for ctx.Err() == nil && log.FirstEntry(run.Shard, uint64(run.ID)) <= to {
 			task.Pause(ctx, sizeCheckEvery/4)
 		}

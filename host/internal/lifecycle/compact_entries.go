@@ -22,7 +22,8 @@ const maxCompactionDelay = 8
 
 // compaction is the state of one replica's log compaction.
 type compaction struct {
-	// after is the applied index beyond which a compaction is due. It is 0 until the replica's snapshot is known.
+	// The field after is the applied index beyond which a compaction is due. It is 0 until the replica's snapshot is
+	// known.
 	after    atomic.Uint64
 	pinnedAt atomic.Uint64 // the applied index at which a pin last postponed a compaction
 

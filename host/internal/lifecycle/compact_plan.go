@@ -21,8 +21,8 @@ const (
 	compactionDepths
 )
 
-// logLimits has a limit for each depth. A compaction of that depth begins when it could remove more bytes than the
-// limit.
+// logLimits has a limit in bytes for each compactionDepth. A compaction of that depth begins when it could remove more
+// bytes than the limit.
 //
 // Each limit counts only the entries that may be removed at its depth. A log that is kept for a lagging replica would
 // otherwise trigger the compaction of all other shards at every check.
@@ -33,7 +33,7 @@ type logLimits struct {
 }
 
 // limitsOf derives the limits from the log's bound. heldBytes is the size of the pinned logs. A quiet host has time for
-// more compactions, and a host with a low disk needs them.
+// more compactions, and a host whose disk is nearly full needs them.
 func limitsOf(b storage.LogBound, heldBytes int64, quiet, lowDisk bool) logLimits {
 	n := int64(b)
 	l := logLimits{atDepth: [...]int64{n / 4, n / 2, n - min(heldBytes, b.HeldBytes())}}
@@ -46,7 +46,8 @@ func limitsOf(b storage.LogBound, heldBytes int64, quiet, lowDisk bool) logLimit
 	return l
 }
 
-// shardLog says what a compaction could remove from one replica's log at each depth: the last index, and the bytes.
+// shardLog says what a compaction could remove from one replica's log at each compactionDepth: the last index, and the
+// bytes.
 type shardLog struct {
 	shard uint64
 	index [compactionDepths]uint64
@@ -59,11 +60,12 @@ type plannedCompaction struct {
 	bytes           int64
 }
 
-// plan returns the compactions of the greatest depth whose limit is exceeded. They run together, so that one flush of
-// the store serves all, and whole segments become free. The compacted shards keep a quarter of the limit between them,
-// each in proportion to its log. Small logs are left alone as long as they sum to less than an eighth of the limit.
+// plan returns the compactions of the greatest compactionDepth whose limit is exceeded. They run together, so that one
+// flush of the store serves all, and whole segments become free. The compacted shards keep a quarter of the limit
+// between them, each in proportion to its log. Small logs are left alone as long as they sum to less than an eighth of
+// the limit.
 //
-// The entries that stay also let a witness still find its entries.
+// The entries that are kept also let a witness that lags a little catch up from the log.
 func (l logLimits) plan(logs []shardLog) (cuts []plannedCompaction) {
 	for depth := compactionDepths - 1; depth >= 0 && cuts == nil; depth-- {
 		var sum int64

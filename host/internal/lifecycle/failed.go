@@ -41,7 +41,7 @@ type failure struct {
 	err       error
 	evidence  string      // the path of a file with details, if one was written
 	permanent bool        // the replica stays stopped until the host starts again
-	until     time.Time   // otherwise it may start again at this time
+	until     time.Time   // unless the failure is permanent, it may start again at this time
 	lasts     func() bool // if not nil, the replica also stays stopped while this returns true
 	handled   bool
 	damaged   bool // the data on this host's disk are at fault

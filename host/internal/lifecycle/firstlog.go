@@ -43,8 +43,8 @@ func FirstLog(p catalog.Placement) []raftpb.Entry {
 }
 
 // saveFirstLog writes FirstLog for one of a shard's initial replicas. It does nothing if the replica has saved
-// anything, because the replica may have voted then. The engine must not be running the replica. log is nil with one of
-// dragonboat's own logs, and the first leader then adds the witness.
+// anything, because the replica may have voted then. The engine must not be running the replica. The argument log is
+// nil if the host uses one of dragonboat's own logs. Nothing is written then, and the first leader adds the witness.
 func saveFirstLog(log *wal.Log, p catalog.Placement, r catalog.Replica) error {
 	entries := FirstLog(p)
 	if log == nil || r.Birth != catalog.BirthInitial || entries == nil {

@@ -67,7 +67,7 @@ func (r *Runner) startFull(
 	return nil
 }
 
-// opened is called by the engine before the first Update.
+// opened is called when the engine has opened a replica's state, before it applies any entry.
 func (r *Runner) opened(run *engine.Replica, m *queue.QueueStateMachine) {
 	r.engine.OnOpened(run, m)
 	r.isolation.open(run, func() {

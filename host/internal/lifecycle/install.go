@@ -80,7 +80,8 @@ func (r *Runner) stillLacksRoom(key datadir.ReplicaKey, err error) func() bool {
 	}
 }
 
-// Save writes a snapshot for another replica, unless the SnapshotSender answers with a placeholder.
+// Save writes a snapshot for another replica. The SnapshotSender may write a small placeholder instead of the state,
+// for example because the follower should fetch the state.
 func (i checkedInstaller) Save(
 	w io.Writer, shard, index uint64, level uint32, each func(func(k, v []byte) error) error, stop <-chan struct{},
 ) error {

@@ -35,7 +35,7 @@ const isolationTick = 100 * time.Millisecond
 // or unproven. Isolation changes and stores the standings of this host's replicas, merges them with those that other
 // hosts report, and withholds the local replicas accordingly. Package quarantine has the rules.
 //
-// Lock order: changeMu, enforceMu, a replica's enforcement.mu, the lock of verdicts.
+// Lock order: changeMu, enforceMu, a replica's enforcement.mu, the lock inside i.verdicts.
 type Isolation struct {
 	*env.Env
 	cfg         *Config
@@ -53,7 +53,7 @@ type Isolation struct {
 
 	wake task.Signal
 
-	changeMu sync.Mutex // serializes each change of a standing with the write of its mark file
+	changeMu sync.Mutex // serializes each change of a standing with the write of its file
 	unsaved  map[datadir.ReplicaKey]bool
 	warning  task.Occasionally
 
@@ -88,8 +88,8 @@ func (i *Isolation) setStanding(key datadir.ReplicaKey, change func(storage.Stan
 	i.saveLocked()
 }
 
-// lift removes a replica's standing if it passes test. The mark file is removed first, so that a restart does not bring
-// the standing back.
+// lift removes a replica's standing if the function test returns true for it. The file that stores the standing is
+// removed first, so that a restart does not bring the standing back.
 func (i *Isolation) lift(key datadir.ReplicaKey, test func(storage.Standing) bool) (lifted bool, err error) {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
@@ -118,7 +118,7 @@ func (i *Isolation) publish(key datadir.ReplicaKey, s storage.Standing) {
 	i.Wake()
 }
 
-// save writes the mark files of the standings that are not on disk yet.
+// save writes each standing that is not on disk yet to its file in the quarantine folder.
 func (i *Isolation) save() {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
@@ -200,8 +200,8 @@ func (i *Isolation) Enforce() {
 	}
 }
 
-// open decides whether a replica is withheld from its start, and then calls started. No change of that decision is
-// announced before started has returned.
+// open decides whether a replica is withheld from its start, and then calls the given function. Config.OnWithheld
+// announces no change of that decision before the function has returned.
 func (i *Isolation) open(run *engine.Replica, started func()) {
 	r := enforcements.Of(run)
 	r.mu.Lock()
@@ -253,8 +253,8 @@ func (i *Isolation) transferLead(shard uint64) {
 	})
 }
 
-// sweep removes the evidence of deleted queues, and the mark files of replicas that an older version has removed without
-// their marks.
+// sweep cleans the quarantine folder. It removes the evidence of deleted queues, and the stored standings of removed
+// replicas, which an older version leaves behind.
 func (i *Isolation) sweep() {
 	keys, err := i.verdicts.Stored()
 	for _, key := range keys {

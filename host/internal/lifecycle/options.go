@@ -53,7 +53,7 @@ type Options struct {
 	Summaries     *coldstart.Summaries
 	Transport     *transport.Factory
 	Planner       *moves.Planner
-	// Pins are the logs that must not be compacted, because a replica fetches a state.
+	// Pins is the table of the logs that must not be compacted, because a replica fetches a state.
 	Pins *logpin.Table
 	// WakeCatchUp is notified when a replica of this host may need a heal.
 	WakeCatchUp task.Signal

@@ -13,9 +13,9 @@ import (
 // smallEvidenceBytes is the evidence that is stored even on a nearly full disk.
 const smallEvidenceBytes = 1 << 20
 
-// Quarantine marks this host's replica of a shard as wrong. The replica serves nothing once the call returns. With
-// heal, it is then healed in place, or else rebuilt. A repeated call can only turn heal on, and a quarantine replaces a
-// dispute. The only error is NOT_REPLICA.
+// Quarantine marks this host's replica of a shard as wrong. The replica serves nothing once the call returns. If the
+// argument heal is true, the replica is then healed in place, or rebuilt if that fails. A repeated call can turn
+// healing on but not off, and a quarantine replaces a dispute. The only error is NOT_REPLICA.
 func (i *Isolation) Quarantine(shard uint64, replica queue.ReplicaID, index uint64, reason string, heal bool) error {
 	if err := i.checkPresent(shard, replica); err != nil {
 		return err
@@ -32,8 +32,9 @@ func (i *Isolation) Quarantine(shard uint64, replica queue.ReplicaID, index uint
 	return nil
 }
 
-// Dispute marks this host's replica as one side of a difference that no majority decides. Only the replica serving then
-// serves the shard. A quarantine, or a dispute at a later index, stays as it is.
+// Dispute records that this host's replica differs from another replica, and that no majority decides which is right.
+// The argument serving names the only replica that serves the shard during the dispute. A quarantine, or a dispute at a
+// later index, stays as it is.
 func (i *Isolation) Dispute(shard uint64, replica queue.ReplicaID, index uint64, serving queue.ReplicaID) error {
 	if err := i.checkPresent(shard, replica); err != nil {
 		return err
@@ -57,8 +58,8 @@ func (i *Isolation) EndDispute(shard uint64) error {
 	return err
 }
 
-// Release lifts the quarantine of this host's replica, or waives its proof, on an operator's order. After an error the
-// standing stays.
+// Release lifts the quarantine of this host's replica, or lets an unproven replica serve without a comparison, on an
+// operator's order. After an error the standing stays.
 func (i *Isolation) Release(shard uint64) error {
 	key := i.roster.Present(shard)
 	lifted, err := i.lift(key, func(s storage.Standing) bool { return s.Quarantined || s.Unproven })

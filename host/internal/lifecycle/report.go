@@ -23,7 +23,7 @@ func (r *Runner) OnLastEntry(shard, replica, index, term uint64) {
 // ever report it.
 func (r *Runner) loadLastEntry(run *engine.Replica) error {
 	l := r.engine.RaftLog()
-	if l == nil || run.Witness { // Dragonboat's own logs cannot be asked, and a witness is no copy.
+	if l == nil || run.Witness { // Dragonboat's own logs cannot be asked, and a witness does not count as a copy.
 		return nil
 	}
 	index, term, err := l.LastEntry(run.Shard, uint64(run.ID))

@@ -76,7 +76,7 @@ func (r *Runner) Start(p catalog.Placement, own catalog.Replica) error {
 func (r *Runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(own.ID)}
 	rec := r.journal.Get(key)
-	if rec.Removing { // The removal has overtaken a wake.
+	if rec.Removing { // The replica's removal has begun while this start was waiting.
 		return ErrLost
 	}
 	if rec.Begun && own.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
@@ -130,9 +130,9 @@ func startLogLevel(cools bool) zapcore.Level {
 	return zap.InfoLevel
 }
 
-// beginStart lets replicas start in parallel. With alone, it waits until no other start runs, and keeps others out.
-// That is for a replica whose start has crashed the process before, so that no other replica is blamed if it does so
-// again. The caller must call end.
+// beginStart lets replicas start in parallel. If the argument alone is true, it waits until no other start runs, and
+// keeps others out. That is for a replica whose start has crashed the process before, so that no other replica is
+// blamed if it does so again. The caller must call the returned function after the start.
 func (r *Runner) beginStart(alone bool) (end func()) {
 	if alone {
 		r.startMu.Lock()
@@ -229,8 +229,8 @@ func (r *Runner) stopLocked(shard uint64) {
 	}
 }
 
-// StopIdle makes a replica cold, and reports whether it did. It calls commit under the shard's lock, and stops the
-// replica only if the replica still runs and commit returns true.
+// StopIdle makes a replica cold, and reports whether it did. If the replica still runs, StopIdle calls the given
+// function under the shard's lock, and stops the replica only if that function returns true.
 func (r *Runner) StopIdle(run *engine.Replica, commit func() bool) bool {
 	mu := r.shardLock(run.Shard)
 	mu.Lock()

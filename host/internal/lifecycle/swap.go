@@ -23,14 +23,15 @@ var ErrStaleFetch = errors.New("the replica has moved on since its state was fet
 type Swap struct {
 	Key    datadir.ReplicaKey
 	Index  uint64 // the applied index of the fetched state
-	Anchor []byte // the encoded Anchor that came with the source's listing
+	Anchor []byte // the state's Raft index, term and membership, as an encoded Anchor
 	Stage  *store.Stage
 	Whole  bool          // the stage holds the whole state; otherwise it is merged into the present state
 	Drop   []store.Range // the keys that a merge removes
 	Base   uint64        // the applied index that the present state must have for a merge
-	// Placed, unless nil, runs once the new state is durable, before the start. It must not start or stop replicas.
+	// Placed is an optional callback. It runs once the new state is durable, before the replica starts again. It must
+	// not start or stop replicas.
 	Placed func()
-	// After, unless nil, is called after each step, so that a test can simulate a crash there.
+	// After is an optional callback that runs after each step, so that a test can simulate a crash there.
 	After func(SwapStep)
 }
 
@@ -55,12 +56,12 @@ type swapper struct {
 	merge  *store.Batch // nil for a whole state
 }
 
-// Swap stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It returns
-// how long the replica was stopped. The replica may be stopped already, and the new state may be older than the present
-// one.
+// Swap stops a replica, puts a fetched state in place, saves a snapshot record for that state in the Raft log, and
+// starts the replica. It returns how long the replica was stopped. The replica may be stopped already, and the new
+// state may be older than the present one.
 //
-// An error before the call of Placed leaves the old state and the stage as they were. After any error, the replica is
-// started again if it may run, at the latest by the reconciler.
+// An error before the callback s.Placed has run leaves the old state and the stage as they were. After any error, the
+// replica is started again if it may run, at the latest by the reconciler.
 func (r *Runner) Swap(ctx context.Context, s Swap) (stopped time.Duration, err error) {
 	if !r.engine.Enter() {
 		return 0, task.ShuttingDown()
@@ -110,7 +111,8 @@ func (s *swapper) run(ctx context.Context) (stopped time.Duration, err error) {
 	return time.Since(began), err
 }
 
-// open decodes the anchor, and checks that it has the same shard and index as the Swap and the stage.
+// open decodes the fetched state's snapshot metadata (s.Anchor), and checks that it names the same shard and index as
+// the Swap and the stage.
 func (s *swapper) open() (err error) {
 	if s.log.Log == nil {
 		return ErrStockLog
@@ -228,8 +230,8 @@ func (s *swapper) replace(ctx context.Context) error {
 	return nil
 }
 
-// commit writes the new state and the mark in one batch. The mark is the anchor, and tells a later start to finish the
-// swap.
+// commit writes the new state to the store, together with its snapshot metadata (the encoded Anchor), in one batch. The
+// store keeps that metadata as the shard's "mark", which tells a later start of the replica to finish the swap.
 func (s *swapper) commit() error {
 	s.Stage.SetMark(s.Anchor)
 	if s.Whole {
@@ -251,8 +253,9 @@ func (s *swapper) start() error {
 	}
 }
 
-// finishSwap saves the snapshot record that a mark in the store asks for, and clears the mark. It runs before every
-// start of a full replica, and so also finishes a swap that a crash has interrupted.
+// finishSwap completes a swap whose state is in the store. Such a swap has left a "mark" in the store, which holds the
+// state's snapshot metadata. finishSwap saves that as a snapshot record in the Raft log, and clears the mark. It runs
+// before every start of a full replica, and so also finishes a swap that a crash has interrupted.
 //
 // A mark that cannot be used stays, and the replica starts without the record. The state is then ahead of the log:
 // dragonboat skips the entries that the state has, and the replica catches up again.
@@ -276,8 +279,9 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	return shard.ClearMark()
 }
 
-// MarkedAnchor returns the anchor of an unfinished swap, whose state is in the store and whose snapshot record may be
-// missing.
+// MarkedAnchor returns the snapshot metadata that an unfinished swap has left in the store. The state of such a swap is
+// in the store, but its snapshot record may be missing from the Raft log. The second result is false if no swap is
+// unfinished, or if the metadata cannot be used.
 func MarkedAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
 	mark, found, err := shard.Mark()
 	if !found || err != nil {

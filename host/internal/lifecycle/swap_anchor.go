@@ -15,7 +15,7 @@ import (
 )
 
 // Anchor ties a state to a position in the Raft log, as the metadata of a Raft snapshot does. The source of a fetch
-// sends it with its listing, and the swap stores the same bytes as its mark.
+// sends it along with the state. The swap keeps the same bytes in the store until the Raft log has the snapshot record.
 type Anchor struct {
 	Shard   uint64
 	Applied uint64 // the applied index of the state
@@ -109,8 +109,8 @@ func DecodeAnchor(b []byte) (Anchor, error) {
 	return a, nil
 }
 
-// admits reports whether a full replica can start from the anchor's membership. A replica that was created as
-// non-voting may be missing there, because the entries after the anchor then add it.
+// admits reports whether a full replica can start from a state with the membership a.Members. A replica that was
+// created as non-voting may be missing there, because the entries after a.Index then add it.
 func (a Anchor) admits(r catalog.Replica) bool {
 	id, m := uint64(r.ID), a.Members
 	if r.Birth == catalog.BirthWitness || m.Removed[id] || m.Witnesses[id] != "" {
@@ -119,8 +119,8 @@ func (a Anchor) admits(r catalog.Replica) bool {
 	return r.Birth == catalog.BirthNonVoting || m.Addresses[id] != ""
 }
 
-// record returns the anchor as dragonboat's snapshot record. It is a dummy record, whose file dragonboat never opens,
-// so no file is made.
+// record returns the index, term and membership as dragonboat's snapshot record. It is a dummy record, whose file
+// dragonboat never opens, so no file is made.
 func (a Anchor) record() raftpb.Snapshot {
 	return raftpb.Snapshot{
 		ShardID: a.Shard, Index: a.Index, Term: a.Term, OnDiskIndex: a.Applied, Membership: a.Members,

@@ -15,26 +15,27 @@ import (
 	"github.com/tierq/tierq/witness"
 )
 
-// ErrStockLog refuses listings and swaps on a host that uses one of dragonboat's own logs.
+// ErrStockLog is the error for serving a state to a fetch, or for swapping one in, on a host that uses one of
+// dragonboat's own logs.
 var ErrStockLog = errors.New("fetching a state needs the host's own kind of Raft log")
 
-// AnchoredLog is one replica's Raft log, with the operations that compute and store an Anchor. Its methods may write
-// only while dragonboat has released the replica.
+// AnchoredLog is one replica's Raft log, with the operations that compute and store a state's snapshot metadata, an
+// Anchor. Its methods may write only while dragonboat has released the replica.
 type AnchoredLog struct {
 	Log *wal.Log
 	Key datadir.ReplicaKey
 }
 
-// logFit is the result of comparing a log with an anchor.
+// logFit is the result of comparing a log with the index and term of a fetched state (an Anchor).
 type logFit int
 
 const (
-	logCovers  logFit = iota // the newest snapshot record is at or above the anchor
-	logMatches               // the log has the anchor's entry, so the later entries must be kept
-	logLacks                 // the log ends before the anchor, or has an entry of another term there
+	logCovers  logFit = iota // the newest snapshot record is at or above the state's index
+	logMatches               // the log has an entry of that index and term, so the later entries must be kept
+	logLacks                 // the log ends before that index, or has an entry of another term there
 )
 
-// fit compares the log with an anchor, by the rule of Raft's InstallSnapshot.
+// fit compares the log with the index and term of a fetched state, by the rule of Raft's InstallSnapshot.
 func (l AnchoredLog) fit(a Anchor) (logFit, error) {
 	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
 	if marks.SnapshotIndex >= a.Index {
@@ -52,8 +53,8 @@ func (l AnchoredLog) fit(a Anchor) (logFit, error) {
 	return logLacks, nil
 }
 
-// update returns the replica's saved term, vote and commit index. It raises a term below the anchor's, as any message
-// of that term would, and clears the vote: the replica cannot have voted in the new term.
+// update returns the replica's saved term, vote and commit index. If the saved term is below a.Term, it raises the
+// term, as any message of that term would, and clears the vote: the replica cannot have voted in the new term.
 func (l AnchoredLog) update(a Anchor) (raftpb.Update, error) {
 	saved, err := l.Log.ReadRaftState(l.Key.Shard, l.Key.Replica, 0)
 	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
@@ -67,7 +68,8 @@ func (l AnchoredLog) update(a Anchor) (raftpb.Update, error) {
 }
 
 // saveTerm makes sure that the log has a term before the store has a state. Dragonboat treats a replica without a term
-// as new, and panics if its state is not empty. With the term saved, even a start that does not read the mark is safe.
+// as new, and panics if its state is not empty. With the term saved, a start is safe even if it does not finish the
+// swap.
 func (l AnchoredLog) saveTerm(a Anchor) error {
 	u, err := l.update(a)
 	if err != nil {
@@ -76,8 +78,8 @@ func (l AnchoredLog) saveTerm(a Anchor) error {
 	return l.Log.SaveRaftState([]raftpb.Update{u}, 0)
 }
 
-// SaveRecord saves the anchor as the newest snapshot record, durably. The anchor's state must be durable. A second call
-// changes nothing.
+// SaveRecord saves a fetched state's index, term and membership as the log's newest snapshot record, durably. The state
+// itself must be durable already. A second call changes nothing.
 func (l AnchoredLog) SaveRecord(a Anchor) error {
 	fit, err := l.fit(a)
 	if err != nil || fit == logCovers {
@@ -104,16 +106,17 @@ func (l AnchoredLog) SaveRecord(a Anchor) error {
 // snapshot, or has just compacted its log. The caller tries again.
 var ErrNotListable = errors.New("the replica cannot list its state yet")
 
-// Doubts reports whether the log's entries up to an anchor may differ from the entries that made the state. That
-// happens only after a swap whose mark could not be used.
+// Doubts reports whether the log's entries up to a.Index may differ from the entries that made the state. That happens
+// only after a swap that could not save its snapshot record, because the metadata that it left in the store were
+// unusable.
 func (l AnchoredLog) Doubts(state *store.Shard, a Anchor) bool {
 	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
 	_, marked, err := state.Mark()
 	return (marked || err != nil) && marks.Commit < a.Index
 }
 
-// Reach returns the last committed index up to which no command follows the index applied. The state at applied is also
-// the state at that index.
+// Reach returns the highest committed index at which the state is still the same as at the given applied index. Only
+// no-ops and changes of membership lie between the two indexes.
 func (l AnchoredLog) Reach(applied uint64) (uint64, error) {
 	record, err := l.Log.GetSnapshot(l.Key.Shard, l.Key.Replica)
 	if err != nil {
@@ -132,8 +135,9 @@ func (l AnchoredLog) Reach(applied uint64) (uint64, error) {
 	return index, nil
 }
 
-// AnchorOf returns the anchor of a state. It takes the term and the membership from the newest snapshot record, and
-// replays the log's entries from there.
+// AnchorOf returns the Raft snapshot metadata for a state of the store: its log index, and the term and membership at
+// that index. It takes the term and the membership from the newest snapshot record, and updates them by the log's later
+// entries.
 func (l AnchoredLog) AnchorOf(ctx context.Context, s *store.Snapshot) (Anchor, error) {
 	meta, _, err := queue.PositionOf(s)
 	if err != nil {
@@ -168,9 +172,12 @@ func (l AnchoredLog) AnchorOf(ctx context.Context, s *store.Snapshot) (Anchor, e
 // scanBytes bounds the entries that AnchorOf reads from the log at once.
 const scanBytes = 4 << 20
 
-// Pending returns the anchor of an interrupted swap, if the replica's next start would replace the log by that anchor.
+// Pending returns the snapshot metadata of an interrupted swap. It returns true only if the replica's next start would
+// drop all entries of the log, and put a snapshot record with that metadata in their place.
 func (l AnchoredLog) Pending(state *store.Shard) (Anchor, bool) {
-	a, marked, _ := MarkedAnchor(state) // A start ignores a bad mark too.
+	// The error means that the swap's metadata in the store are unusable. A replica's start ignores such metadata, and
+	// so does this method.
+	a, marked, _ := MarkedAnchor(state)
 	if !marked {
 		return Anchor{}, false
 	}

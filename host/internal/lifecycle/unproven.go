@@ -13,9 +13,9 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// MarkUnproven withholds a replica whose state at index is fetched, until a comparison with the other replicas confirms
-// that state. It replaces a quarantine or a dispute only if healed is set. After an error the standing is in effect,
-// but not on disk yet.
+// MarkUnproven withholds a replica that gets a fetched state with the given index, until a comparison with the other
+// replicas confirms that state. It replaces a quarantine or a dispute only if the argument healed is true. After an
+// error the standing is in effect, but not on disk yet.
 func (i *Isolation) MarkUnproven(key datadir.ReplicaKey, index uint64, healed bool) error {
 	i.setStanding(key, func(s storage.Standing) storage.Standing {
 		if (s.Quarantined || s.Disputed) && !healed {

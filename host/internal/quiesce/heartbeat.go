@@ -29,8 +29,8 @@ const quickHeartbeat = 30 * time.Millisecond
 
 // Heartbeats sends one host heartbeat to each other host's Raft port in each report interval, in place of the Raft
 // heartbeats of all sleeping shards. The message shows that the Raft link works, measures its round trip, and says
-// after which idle time the sender's replicas sleep. An older host may send none, and may drop them. The wire format is
-// the pulse of host/FORMAT.md#pulse.
+// after which idle time the sender's replicas sleep. A host that runs an older version may send no host heartbeats, and
+// may drop those that it gets. host/FORMAT.md#pulse has the wire format.
 type Heartbeats struct {
 	*env.Env
 	peers  *peer.Peers
@@ -39,7 +39,7 @@ type Heartbeats struct {
 	noSleep bool
 	after   time.Duration // the idle time after which this host's replicas sleep
 
-	// SetTransport sets transport and deployment.
+	// SetTransport sets the next two fields.
 	transport  raftio.ITransport
 	deployment uint64
 
@@ -88,7 +88,8 @@ func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 	defer h.mu.Unlock()
 	if known {
 		got := heartbeat{at: time.Now(), sameIdleTime: m.Hint == uint64(h.after.Milliseconds()), sent: m.LogIndex}
-		// A timestamp in the future is the echo of an earlier process of this host.
+		// LogTerm returns a timestamp of this host to it; see echo. A value in the future stems from an earlier process
+		// of this host, and is ignored.
 		if now := h.stamp(); m.LogTerm != 0 && m.LogTerm <= now {
 			got.roundTrip = time.Duration(now-m.LogTerm) * time.Millisecond
 		}
@@ -102,8 +103,9 @@ func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 // stamp returns this host's uptime in ms, plus 1 so that it is never 0.
 func (h *Heartbeats) stamp() uint64 { return uint64(h.Tasks.Uptime().Milliseconds()) + 1 }
 
-// echo returns the timestamp of a host's last heartbeat, plus the time since its arrival. That host subtracts the echo
-// from its own time to get the round trip. The result is 0 without a recent heartbeat.
+// echo returns the timestamp of a host's last heartbeat, plus the time since its arrival. The next heartbeat to that
+// host carries the result, which that host subtracts from its own uptime to get the round trip. The result is 0 without
+// a recent heartbeat.
 func (h *Heartbeats) echo(to uint64) uint64 {
 	last, ok := h.current(to)
 	if !ok || last.sent == 0 {
@@ -146,7 +148,7 @@ func (h *Heartbeats) LossyLinks() []uint64 {
 	return slices.Sorted(maps.Keys(h.lossy))
 }
 
-// current returns a host's last heartbeat, and whether it has arrived within the Silence.
+// current returns a host's last heartbeat, and whether it has arrived recently, which is within the duration h.Silence.
 func (h *Heartbeats) current(hostID uint64) (heartbeat, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -212,8 +214,8 @@ func (h *Heartbeats) address(hostID uint64) (string, bool) {
 }
 
 // hint returns the idle time in ms that the heartbeat announces. It returns 0 if the receiver's replicas must stay
-// awake: this host never sleeps, its reports do not arrive, or it is stalled, so that its leaders could not send Raft
-// heartbeats.
+// awake. That is so if this host never lets replicas sleep, if the receiver does not answer this host's reports, or if
+// this host is stalled, so that its leaders could not send Raft heartbeats.
 func (h *Heartbeats) hint(to uint64) uint64 {
 	if h.noSleep || !h.peers.Answers(to) || !h.roster.Condition(h.HostID).Works() {
 		return 0

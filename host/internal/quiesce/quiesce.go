@@ -30,8 +30,8 @@ const (
 // shard, and does not wake it for a proposal or a lost leader. The Quiescer therefore mirrors each replica's idle timer
 // by watching its messages. It wakes a shard by a quorum read, which every voter counts as activity.
 //
-// Ticks are most of a sleeping replica's cost, so the default tick is 100 ms. The engine's reload interval stays at 200
-// ms, because a replica's start may wait for the next reload.
+// Ticks are most of a sleeping replica's cost, so the default tick is 100 ms. The interval at which dragonboat's
+// workers reload their list of replicas stays at 200 ms, because a replica's start may wait for the next reload.
 type Quiescer struct {
 	*env.Env
 	engine    *engine.Engine
@@ -166,7 +166,7 @@ func (q *Quiescer) wake(run *engine.Replica) {
 }
 
 // trusts reports whether a leader's host has recently reported that the leader still leads in a term. "Recently" is
-// half of the Silence, so that no host still trusts a leader that another host has found silent.
+// half of the duration q.Silence, so that no host still trusts a leader that another host has found silent.
 func (q *Quiescer) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
 	hostID, ok := q.roster.HostOf(shard, leader)
 	if leader == 0 || !ok {

@@ -21,7 +21,7 @@ const watchEvery = 50 * time.Millisecond
 type watcher struct {
 	*Quiescer
 	hosts   map[uint64]contact
-	changed time.Duration // the uptime at which hosts last changed
+	changed time.Duration // the uptime at which the map w.hosts last changed
 	next    time.Duration // the uptime at which all replicas are checked again
 }
 
@@ -69,8 +69,8 @@ func (w *watcher) checkHosts() bool {
 	return true
 }
 
-// check wakes a replica that must not sleep, long before the engine would quiesce it. news says that the contact to
-// some host has changed.
+// check wakes a replica that must not sleep, long before the engine would quiesce it. The argument news says that the
+// contact to some host has changed.
 //
 // Idle replicas are checked once a second. While a shard must not sleep, its wake is repeated after each quarter of the
 // idle time.

@@ -15,8 +15,8 @@ import (
 // ForgetShards drops what this host still has of the deleted shards that the catalog has forgotten, until ctx ends.
 //
 // The removal of a replica cannot do that. Until all hosts have removed their replicas, messages and chunks of the
-// shard may still arrive. The journal and dragonboat's folder must stay until then, to show that this host's replica is
-// gone.
+// shard may still arrive. The replica's record in the journal and its folder in dragonboat's directory must stay until
+// then, to show that this host's replica is gone.
 func (rc *Reconciler) ForgetShards(ctx context.Context) {
 	var warning task.Occasionally
 	var seen *catalog.View // nil if all replicas must be checked
@@ -58,7 +58,8 @@ func (rc *Reconciler) forgetReplicas(ctx context.Context, v *catalog.View) (errs
 	return errs
 }
 
-// forget drops the items of forgotten shards that no goroutine works on.
+// forget drops the reconciler's records of the deleted shards that the catalog has forgotten, except for those that are
+// queued or being reconciled.
 func (rc *Reconciler) forget(v *catalog.View) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()

@@ -33,7 +33,7 @@ const (
 	minIdle = 1200 * time.Millisecond
 	// checkEvery is how often the IdleStopper checks the running replicas.
 	checkEvery = 200 * time.Millisecond
-	// wakeCost is the cost of one wake, as the time for which an idle replica could run with the same CPU.
+	// wakeCost expresses the CPU cost of one wake as a duration: an idle replica uses as much CPU by running this long.
 	wakeCost = 10 * time.Second
 	// The summaries of stopped replicas are flushed every syncSummariesEvery, or once syncSummariesAt of them are
 	// unflushed. A replica whose summary is lost in a crash must run once more.
@@ -64,7 +64,7 @@ type IdleStopper struct {
 	heartbeats *quiesce.Heartbeats
 	settled    func(catalog.Placement) bool // reports whether the reconciler has nothing to do for a shard
 
-	woken    uint64 // the waker's count at the last tick
+	woken    uint64 // the Waker's total number of wakes at the last tick
 	wakeRate float64
 	stops    []func() // the stops that the present round has planned
 	leaders  bool     // one of those stops is a leader's
@@ -75,7 +75,7 @@ type IdleStopper struct {
 	stopped  atomic.Uint64
 }
 
-// leaving is set in each replica whose stop is planned, and has not finished or been called off yet.
+// leaving is a flag that is true for each replica whose stop is planned, and has not finished or been called off yet.
 var leaving = engine.NewSlot[atomic.Bool]()
 
 // Stopped returns how many replicas have gone cold since the host's start.
@@ -114,7 +114,9 @@ func (s *IdleStopper) updateWakeRate() {
 // softLimitAt returns the number of running replicas above which idle ones stop early, for a given rate of wakes per
 // second.
 func softLimitAt(wakeRate float64) int {
-	const walked = 1024 // how many replicas per second dragonboat may walk because of wakes
+	// Each wake makes dragonboat iterate over all running replicas. This is how many replicas it may visit per second
+	// for that reason.
+	const walked = 1024
 	return max(int(walked/max(wakeRate, walked/coldstart.SoftLimit)), coldstart.MinSoftLimit)
 }
 
@@ -135,8 +137,8 @@ func (s *IdleStopper) beginStops() {
 	}
 }
 
-// onReport handles another host's report of a stop. A running replica may now follow its leader. A cold replica that
-// lags behind the report is added to the Scheduler's backlog.
+// onReport handles another host's report of a stop. If this host's replica runs, it may now stop as its leader has. If
+// it is cold and lags behind the reported log, the Scheduler is told to wake it, so that it catches up.
 func (s *IdleStopper) onReport(shard uint64) {
 	p, r, ok := s.summaries.Own(shard)
 	if run, runs := s.engine.Replica(shard); runs {
@@ -205,8 +207,8 @@ func (s *IdleStopper) check(run *engine.Replica) {
 	}
 }
 
-// planStop adds a replica to the round's stops. ifNeeded, unless nil, is called if the replica is used meanwhile and
-// keeps running.
+// planStop adds a replica to the round's stops. The callback ifNeeded, unless nil, is called if the replica is used
+// meanwhile and keeps running.
 func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touched time.Duration, ifNeeded func()) {
 	early := max(2*s.idleTime(run.Shard), min(wakeCost, 2*s.cfg.ColdAfter))
 	leaving.Of(run).Store(true)
@@ -219,8 +221,8 @@ func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touche
 	})
 }
 
-// readiness returns whether a replica is busy, is willing to stop, or wants to stop. due is when its shard must run
-// again, or 0.
+// readiness returns whether a replica is busy, is willing to stop, or wants to stop. The second result is when its
+// shard must run again, or 0.
 //
 // A replica is busy while it has a lease, background work, a move or a standing. A shard's clock stops while the shard
 // is cold. A shard whose clock is ahead therefore keeps running while messages wait for a delay or a backoff, unless
@@ -279,7 +281,7 @@ func (s *IdleStopper) hasAppliedAll(run *engine.Replica) bool {
 
 // hasShortLog reports whether a replica's log is short enough for it to go cold, and otherwise begins a compaction. A
 // wake reads the whole log, and a cold replica's log is never compacted. The compaction keeps the entries that an
-// absent replica needs, unless the host is above its soft limit.
+// absent replica needs, unless so many replicas run that idle ones must stop early (see aboveSoftLimit).
 func (s *IdleStopper) hasShortLog(run *engine.Replica, rest peer.Rest) bool {
 	log := s.engine.RaftLog()
 	size := log.EntryBytes(run.Shard, uint64(run.ID))
@@ -301,9 +303,9 @@ func (s *IdleStopper) hasShortLog(run *engine.Replica, rest peer.Rest) bool {
 // leader's last index, and some replica must want to stop. Each must also be able to hear of the stop, or it would
 // campaign.
 //
-// A host heartbeat announces the stop if the leader cannot reach a follower's peer port. If that follower is on an
-// older host, the leader keeps running. A shard does not wait for a host that is down, because the number of running
-// replicas must not depend on that host's return.
+// A host heartbeat announces the stop if the leader cannot reach a follower's peer port. If that follower's host runs
+// an older version, which does not read such announcements, the leader keeps running. A shard does not wait for a host
+// that is down, because the number of running replicas must not depend on that host's return.
 func (s *IdleStopper) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 	wanted := own.Rest == peer.RestWanted
 	for _, r := range p.Replicas {
@@ -333,8 +335,9 @@ func (s *IdleStopper) nobodyLeads(p catalog.Placement, own peer.ShardReport) boo
 	})
 }
 
-// stop makes a replica cold and stores its summary, unless the replica was used since touched. If the replica is woken
-// again within early, it waits longer before its next stop.
+// stop makes a replica cold and stores its summary, unless the replica was used after the uptime in the argument
+// touched. The argument early is a duration: a replica that is woken again within that time waits longer before its
+// next stop.
 func (s *IdleStopper) stop(run *engine.Replica, own peer.ShardReport, touched time.Duration, early time.Duration) bool {
 	if run.Witness && !s.leaderIsCold(own) {
 		own.Term = 0 // The leader may only be cut off. With term 0, each of its messages wakes the witness.

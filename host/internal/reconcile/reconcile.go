@@ -60,12 +60,12 @@ type Reconciler struct {
 	// report to the catalog.
 	beforeRemovedReport func(shard uint64, id queue.ReplicaID) error
 
-	wake task.Signal // is notified when a shard is added to marked
+	wake task.Signal // is notified when Revisit has added a shard to rc.marked
 
 	mu      sync.Mutex
 	marked  map[uint64]bool
 	items   map[uint64]*item
-	urgent  []uint64 // the queue of the catalog and of the shards that run
+	urgent  []uint64 // the work queue for the catalog and for the shards that run
 	normal  []uint64 // the queue of the other shards
 	workers int
 }
@@ -119,8 +119,8 @@ func (rc *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// candidates returns the shards that one round checks. seen is the catalog of the last round, or nil. routine adds the
-// shards that run or have failed.
+// candidates returns the shards that one round checks. The argument seen is the catalog of the last round, or nil. If
+// routine is true, the result also has the shards that run or have failed.
 func (rc *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []uint64) {
 	known := seen != nil && rc.summaries.OnIn(seen) == rc.summaries.OnIn(v)
 	if known {
@@ -161,7 +161,8 @@ func (rc *Reconciler) Revisit(shard uint64) {
 	rc.wake.Notify()
 }
 
-// hasNoWork reports whether a shard is settled and has no open failure, as most shards of a round are.
+// hasNoWork reports whether a shard already matches the catalog, and has no attempt under way or failed. That is true
+// of most shards in a round.
 func (rc *Reconciler) hasNoWork(p catalog.Placement) bool {
 	rc.mu.Lock()
 	quiet := rc.items[p.Shard] == nil

@@ -94,7 +94,7 @@ func (rc *Reconciler) staysCold(p catalog.Placement, r catalog.Replica) bool {
 }
 
 // StartReplica starts a replica if it may run. Only the coldstart.Waker calls it, one start of a shard at a time, so
-// two claims of a replica never race.
+// this host never asks the catalog twice at once to allow a replica's first start.
 func (rc *Reconciler) StartReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	if err := rc.checkOwnership(datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}); err != nil {
 		return err
@@ -108,9 +108,9 @@ func (rc *Reconciler) StartReplica(ctx context.Context, p catalog.Placement, r c
 	return rc.runner.Start(p, r)
 }
 
-// admitReplica returns nil if a replica may be started. The first start needs a claim, which the catalog grants only
-// once. Every later start needs the replica's data. Together, these rules keep a replica from voting again after it has
-// lost its log.
+// admitReplica returns nil if a replica may be started. The first start needs the catalog's permission, which the
+// catalog grants only once. Every later start needs the replica's data. Together, these rules keep a replica from
+// voting again after it has lost its log.
 func (rc *Reconciler) admitReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
 	rec := rc.journal.Get(key)
@@ -134,8 +134,9 @@ func (rc *Reconciler) admitReplica(ctx context.Context, p catalog.Placement, r c
 	return rc.claim(ctx, key, rec)
 }
 
-// claim asks the catalog to grant the first start of a replica. The random nonce makes a repeated claim safe. The
-// replicas of a catalog that is being formed start without a claim, and use claimLate.
+// claim asks the catalog to grant the first start of a replica. The request carries a random nonce from the journal, by
+// which the catalog tells a retry from the request of another data directory. The replicas of a catalog that is being
+// formed start without asking, and ask afterwards in claimLate.
 func (rc *Reconciler) claim(ctx context.Context, key datadir.ReplicaKey, rec datadir.ReplicaRecord) error {
 	nonce := rec.Nonce
 	if nonce == 0 {
@@ -163,7 +164,8 @@ func (rc *Reconciler) sendClaim(ctx context.Context, key datadir.ReplicaKey, non
 	return r.Err()
 }
 
-// claimLate claims the start of a catalog's replica that had to start before the catalog existed.
+// claimLate asks the catalog afterwards to grant the first start of one of its own replicas, which had to start before
+// the catalog existed.
 func (rc *Reconciler) claimLate(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	key := datadir.ReplicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
 	if r.State != catalog.ReplicaPlanned || rc.roster.FleetName() == "" || rc.roster.Catalog().Version() == 0 {
@@ -242,7 +244,7 @@ func (rc *Reconciler) removeHere(
 }
 
 // addMembers reports to the catalog that the witnesses of a new shard are members. This host leads the shard. A witness
-// that was not in the first log is added to Raft first.
+// that the shard's bootstrap entries (lifecycle.FirstLog) did not add is added to Raft first.
 func (rc *Reconciler) addMembers(ctx context.Context, p catalog.Placement) error {
 	var errs []error
 	m, _ := rc.roster.Catalog().Move(p.Shard)
@@ -322,9 +324,9 @@ func (rc *Reconciler) applyOptions(ctx context.Context, p catalog.Placement) err
 	return err
 }
 
-// checkOwnership keeps a directory from claiming, giving up or removing a replica that it has no record of, until the
-// catalog has accepted the directory. An empty disk under a known id would otherwise lose the right directory's
-// replicas before it is refused.
+// checkOwnership keeps this host from starting, reporting as lost or removing a replica that its data directory has no
+// record of, until the catalog has accepted the directory. A host that is started with a known id on an empty disk
+// would otherwise report the replicas of the right directory as lost before the catalog refuses it.
 func (rc *Reconciler) checkOwnership(key datadir.ReplicaKey) error {
 	if rc.status.Ready() || rc.roster.FleetName() == "" || rc.journal.Get(key) != (datadir.ReplicaRecord{}) {
 		return nil

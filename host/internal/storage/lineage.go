@@ -40,8 +40,9 @@ type Lineage struct {
 	Gate *lineage.StartGate
 }
 
-// Answered takes what another host has seen of this directory. It compares before it opens the start gate, so that no
-// Raft message of that host reaches an outdated directory.
+// Answered handles another host's answer, which says how far that host has seen this host's Raft log get. It first
+// checks whether the log is behind that position. Only then does it let that host's Raft messages through l.Gate, so
+// that none of them reaches an outdated directory.
 func (l *Lineage) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
 	l.Compare(hostID, seen)
 	l.Gate.Compared(hostID, asked)
@@ -84,7 +85,8 @@ func (l *Lineage) beginRun(log *wal.Log) error {
 	return err
 }
 
-// Run saves the lineage until ctx ends, or the directory is found outdated. Storage.Close saves it once more.
+// Run regularly saves what this host knows of the hosts' log positions, until ctx ends, or the directory is found
+// outdated. Storage.Close saves it once more.
 func (l *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.Peers) {
 	var warning task.Occasionally
 	ticker := time.NewTicker(lineageInterval)
@@ -107,8 +109,8 @@ func (l *Lineage) Run(ctx context.Context, cache *fleetview.Cache, peers *peer.P
 	}
 }
 
-// close saves the lineage, and only logs an error. A lost position merely means that this host may not notice an older
-// copy of another host's directory.
+// close saves the known positions of the hosts' logs. If that fails, it only logs the error. A lost position merely
+// means that this host may not notice an older copy of another host's directory.
 func (l *Lineage) close() {
 	if err := l.Save(); err != nil {
 		l.Log.Warn("the lineage is not saved", zap.Error(err))

@@ -29,5 +29,5 @@ func (b LogBound) SegmentBytes() int64 {
 	return min(max(int64(1)<<(bits.Len64(uint64(b/16))-1), 1<<20), 64<<20)
 }
 
-// HeldBytes returns how much of the limit the logs may use that are pinned for fetches.
+// HeldBytes returns how many bytes of the limit may be taken up by logs that are pinned for fetches.
 func (b LogBound) HeldBytes() int64 { return int64(b) / 4 * 3 }

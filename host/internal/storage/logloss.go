@@ -104,8 +104,9 @@ func (s *Storage) checkLog() error {
 	}
 }
 
-// suspectLog stops a host whose running log has met damage, unless dragonboat's panic is faster. It leaves a file that
-// makes the next start verify the whole log. The error is not HOST_REFUSED, so a supervisor starts the host again.
+// suspectLog stops a host whose running log has met damage, unless dragonboat panics at that damage first. It leaves a
+// file that makes the next start verify the whole log. The error is not HOST_REFUSED, so a supervisor starts the host
+// again.
 func (s *Storage) suspectLog(damage error) {
 	s.suspectOnce.Do(func() {
 		err := datadir.ReplaceFile(filepath.Join(s.DataDir, datadir.SuspectFile), nil)
@@ -117,13 +118,17 @@ func (s *Storage) suspectLog(damage error) {
 // giveUpLog records all replicas as lost, and moves the log aside. The losses are durable first, so that after a crash
 // at any step no replica starts with an empty log.
 //
-// An unfinished claim gets a new nonce, because an older copy of the journal may not show that the replica has started.
+// A replica whose first start is not recorded gets a new nonce, the random number with which it asks the catalog to
+// allow that start. The journal may be an older copy that does not show the start, and the catalog would allow it again
+// for the same nonce.
 func (r *logRecovery) giveUpLog(cause error) error {
 	used := len(r.Journal.Begun()) > 0
 	if err := r.mayGiveUpLog(cause, used); err != nil {
 		return err
 	}
-	if used { // Any other process that runs as this host would be outdated by the empty log, so none may be running.
+	// No other process may be running under this host's id, because the new, empty log would make that process's
+	// directory count as outdated.
+	if used {
 		if err := r.joiner.AwaitAlone(r.Tasks.Context()); err != nil {
 			return err
 		}
@@ -154,7 +159,7 @@ func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
 			return refuse("may be sound: put this host's own log there, or start the version that wrote it")
 		}
 	}
-	// If the store is empty or the host is a witness, a refusal could save no messages.
+	// Refusing to start protects the messages in the store. An empty store or a witness host has none to protect.
 	hasStore, err := r.hasStates()
 	if err != nil {
 		return err

@@ -113,7 +113,8 @@ func (d *quarantineDir) replicas() (keys []datadir.ReplicaKey, err error) {
 	return keys, err
 }
 
-// mark returns a replica's stored standing. A mark that cannot be read quarantines the replica.
+// mark returns the standing that is stored in a replica's markFile. If the file cannot be read, the replica counts as
+// quarantined.
 func (d *quarantineDir) mark(key datadir.ReplicaKey) (s Standing) {
 	b, err := readAtMost(filepath.Join(d.of(key), markFile), maxMarkBytes)
 	if isAbsent(err) {
@@ -136,7 +137,8 @@ func (d *quarantineDir) saveMark(key datadir.ReplicaKey, s Standing) error {
 	if err == nil || !s.Quarantined {
 		return err
 	}
-	// An empty file fits on most full disks, and quarantines the replica too, because it cannot be read.
+	// The write has failed, perhaps on a full disk, where an empty file usually still fits. An empty file cannot be
+	// decoded, and so also keeps the replica quarantined after a restart.
 	if !d.mark(key).Quarantined {
 		_ = datadir.WriteSynced(filepath.Join(d.of(key), markFile), nil)
 		_ = datadir.SyncDirectory(d.of(key))

@@ -18,7 +18,7 @@ import (
 // Options are the settings of a Storage. host.Config and host.MemoryConfig document those of the same name.
 type Options struct {
 	Role catalog.HostRole
-	// Listed are the hosts of the configuration.
+	// Listed holds the hosts that the configuration names.
 	Listed []catalog.Host
 	// Status is told if the directory must not be used.
 	Status *fleetview.Status
@@ -46,7 +46,7 @@ type Storage struct {
 	Disk     *Disk
 	Verdicts *Verdicts
 
-	// Open sets the fields from here to Store.
+	// Open sets the following fields, up to and including s.Store.
 	lock    *datadir.Lock
 	crash   *datadir.CrashFile
 	Journal *datadir.Journal
@@ -92,8 +92,9 @@ func (s *Storage) Open(guard repairGuard) (err error) {
 	if s.crash, panicked, err = datadir.OpenCrashFile(dir, s.Log); err != nil {
 		return err
 	}
-	// A panic during a replica's start counts against that replica, unless the disk has failed. A disk that fails for a
-	// while must not cost a replica for good.
+	// If the last process panicked during a replica's start, the journal counts a failed start, and after too many the
+	// replica is no longer started. A panic from a disk error is not counted, because a disk that fails for a while
+	// must not cost a replica for good.
 	if s.Journal, err = datadir.OpenJournal(dir, panicked && !s.crash.DiskFailed); err != nil {
 		return err
 	}

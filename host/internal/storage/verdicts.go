@@ -76,8 +76,8 @@ type Standing struct {
 	Quarantined, Heal bool
 	// Disputed says that the replica differs from another replica, and that nobody knows which is right.
 	Disputed bool
-	// Unproven says that the replica has fetched its state, or has keys in a repaired block, and that no comparison
-	// with the other replicas has confirmed the state since.
+	// Unproven says that the replica has fetched its state, or has keys in a damaged block that the store has repaired,
+	// and that no comparison with the other replicas has confirmed the state since.
 	Unproven bool
 	// Serving is the replica that serves the shard during a dispute.
 	Serving queue.ReplicaID
@@ -108,18 +108,19 @@ func (v *Verdicts) All() map[datadir.ReplicaKey]Standing {
 	return maps.Clone(v.own)
 }
 
-// SaveMark writes a replica's present standing to its mark file, durably.
+// SaveMark writes a replica's present standing to its file in the quarantine folder, durably.
 func (v *Verdicts) SaveMark(key datadir.ReplicaKey) error { return v.dir.saveMark(key, v.Get(key)) }
 
-// RemoveMark removes a replica's mark file, durably. The standing in memory stays.
+// RemoveMark removes the file that stores a replica's standing, durably. The standing in memory stays.
 func (v *Verdicts) RemoveMark(key datadir.ReplicaKey) error { return v.dir.remove(key, markFile) }
 
-// SaveEvidence replaces a replica's evidence, and removes the oldest evidence of others if the folder needs the room.
+// SaveEvidence replaces a replica's evidence, the file that describes how it differs from the other replicas. It
+// removes the oldest evidence of other replicas if the folder needs the room.
 func (v *Verdicts) SaveEvidence(key datadir.ReplicaKey, data []byte) error {
 	return v.dir.saveEvidence(key, data)
 }
 
-// Evidence returns a shard's newest evidence, or nil.
+// Evidence returns the newest stored description of how a replica of the shard differs from the others, or nil.
 func (v *Verdicts) Evidence(shard uint64) ([]byte, error) { return v.dir.evidence(shard) }
 
 // RemoveEvidence removes a replica's evidence, durably.
@@ -127,7 +128,7 @@ func (v *Verdicts) RemoveEvidence(key datadir.ReplicaKey) error {
 	return v.dir.remove(key, evidenceFile)
 }
 
-// Stored lists the replicas that have a mark or evidence on disk.
+// Stored lists the replicas that have a standing or evidence stored in the quarantine folder.
 func (v *Verdicts) Stored() ([]datadir.ReplicaKey, error) { return v.dir.replicas() }
 
 // ReadStanding returns the standing that a data directory has stored for a replica. It takes no lock.

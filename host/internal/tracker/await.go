@@ -37,7 +37,8 @@ func (t *Tracker) InSync(shard uint64) int {
 	return 1 + t.FollowersInSync(shard)
 }
 
-// AwaitInSync is InSync, but waits up to a second for the first reports of a new shard's other full replicas.
+// AwaitInSync returns the same as InSync, but first waits up to a second for the first reports of a new shard's other
+// full replicas.
 func (t *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
 	if n := t.InSync(shard); n > 1 {
 		return n
@@ -61,8 +62,8 @@ func (t *Tracker) AwaitInSync(ctx context.Context, shard uint64) int {
 	}
 }
 
-// Await is AwaitCopies for an entry of a given term, which need not be committed yet. With all, it waits until every
-// full follower either has the entry or is out of sync.
+// Await waits like AwaitCopies, but for an entry of a given term, which need not be committed yet. If the argument all
+// is true, it waits until every full follower either has the entry or is out of sync.
 func (t *Tracker) Await(ctx context.Context, shard, term, index uint64, all bool) int {
 	began := time.Now()
 	var timer *time.Timer

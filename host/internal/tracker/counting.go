@@ -16,7 +16,8 @@ import (
 // needsReports reports whether the followers of a shard must report their durable index. That is so if the shard has a
 // witness, or began with one replica.
 //
-// In a shard that began with one replica, a quorum may hold only one copy, and a running replica never stops reporting.
+// A shard that began with one replica needs the reports because its quorum may hold only one copy. It keeps them after
+// it has grown, because a running replica never stops reporting.
 func needsReports(p catalog.Placement) bool {
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, isPlacedWitness)
 }
@@ -25,8 +26,9 @@ func isPlacedWitness(r catalog.Replica) bool {
 	return r.Birth == catalog.BirthWitness && r.State <= catalog.ReplicaLost
 }
 
-// countsByReports reports whether a commit of the shard may leave the bodies on one disk. If the engine knows a replica
-// that this host's catalog does not know yet, that replica is assumed to be a witness.
+// countsByReports reports whether the leader must count copies by the followers' reports, because a committed entry's
+// message bodies may be on only one disk. If the engine knows a replica that this host's catalog does not know yet,
+// that replica is assumed to be a witness.
 func (t *Tracker) countsByReports(p catalog.Placement) bool {
 	met := func(id queue.ReplicaID) bool {
 		_, ok := t.engine.HostOf(p.Shard, id)
@@ -38,7 +40,8 @@ func (t *Tracker) countsByReports(p catalog.Placement) bool {
 	}) || met(queue.ReplicaID(len(p.Replicas)+1))
 }
 
-// lackingReports returns this host's running replica of a shard, if that replica must report its disk and does not yet.
+// lackingReports returns this host's running replica of a shard, if that replica must report its durable index and does
+// not do so yet.
 func (t *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
 	if run, runs := t.engine.Replica(p.Shard); runs && !reporting.Of(run).hasWitness.Load() && needsReports(p) {
 		return run
@@ -47,7 +50,7 @@ func (t *Tracker) lackingReports(p catalog.Placement) *engine.Replica {
 }
 
 // StartReports makes a running replica report its durable index, once its shard is to get a witness. The replica then
-// reports until it stops, because a leader with an older catalog may still count.
+// reports until it stops, because a leader with an older catalog may still count copies by these reports.
 func (t *Tracker) StartReports(p catalog.Placement) {
 	if run := t.lackingReports(p); run != nil {
 		reporting.Of(run).hasWitness.Store(true)
@@ -56,10 +59,10 @@ func (t *Tracker) StartReports(p catalog.Placement) {
 }
 
 // CountCopies starts or ends the reports of a shard without a witness, when one of its replicas enters or leaves
-// quarantine. A quarantined replica still votes but is no copy, so a commit no longer proves two copies.
+// quarantine. A quarantined replica still votes but does not count as a copy, so a commit no longer proves two copies.
 //
-// A leader on an older host always counts two copies in such a shard. A follower on an older host counts as no copy
-// during a quarantine.
+// A leader whose host runs an older version always counts two copies in such a shard. A follower whose host runs an
+// older version does not count as a copy during a quarantine.
 func (t *Tracker) CountCopies(run *engine.Replica) {
 	r, all := reporting.Of(run), t.standings.Of(run.Shard)
 	if counting := all.AnyQuarantined(); r.counting.Swap(counting) != counting && !r.hasWitness.Load() {
@@ -76,10 +79,11 @@ func (t *Tracker) CountCopies(run *engine.Replica) {
 	}
 }
 
-// LacksReports reports whether this host's running replica of a shard must report its disk, and does not yet.
+// LacksReports reports whether this host's running replica of a shard must report its durable index to the leader, and
+// does not do so yet.
 func (t *Tracker) LacksReports(p catalog.Placement) bool { return t.lackingReports(p) != nil }
 
-// OnStart decides whether a replica that is about to start reports its disk.
+// OnStart decides whether a replica that is about to start will report its durable index to the leader.
 func (t *Tracker) OnStart(p catalog.Placement, run *engine.Replica) {
 	reporting.Of(run).hasWitness.Store(needsReports(p))
 }

@@ -13,10 +13,11 @@ import (
 
 // piggybackTag marks a Raft message that carries a copy report; host/FORMAT.md calls it a mark.
 //
-// A leader with a witness acknowledges a publish when another full replica has it on disk (G1). That replica also sends
-// its ReplicateResp when the entry is on disk. So the response carries the tag and the applied index, and the leader
-// need not wait for a report by the peer API, which takes longer and costs both hosts more. Those reports go on less
-// often: they show who is connected, and cover what no response says.
+// A leader with a witness acknowledges a publish when another full replica has it on disk. That replica also sends its
+// ReplicateResp when the entry is on disk. So the response carries the tag and the applied index, and the leader need
+// not wait for a report by the peer API, which takes longer and costs both hosts more. The reports by the peer API
+// continue, but less often. They show which hosts are connected, and carry the progress that no ReplicateResp has
+// reported.
 //
 // The tag is in HintHigh, and the applied index in Commit. Dragonboat uses neither field in these messages. A leader
 // tags its Replicate messages to show that it reads the piggyback. Until a follower has seen that, it sends each report
@@ -48,7 +49,7 @@ func (t *Tracker) readPiggyback(m *raftpb.Message) {
 		m.HintHigh = 0
 		reporting.Of(run).piggybackLeader.Store(m.From)
 	case m.Type == raftpb.Replicate:
-		// The leader is an older host, which does not read the piggyback.
+		// The leader's host runs an older version, which does not read the piggyback.
 		reporting.Of(run).piggybackLeader.CompareAndSwap(m.From, 0)
 	case marked && !m.Reject:
 		r := peer.CopyReport{Shard: m.ShardID, Replica: m.From, Durable: m.LogIndex, Term: m.Term, Applied: m.Commit}

@@ -8,7 +8,7 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// reporting holds, in each replica, whether and how that replica reports its disk.
+// reporting holds, in each replica, whether and how that replica reports its durable index.
 var reporting = engine.NewSlot[reportState]()
 
 // reportState says whether and how one replica reports its durable index.
@@ -17,7 +17,8 @@ type reportState struct {
 	hasWitness atomic.Bool
 	// counting is set while the shard has a quarantined replica. Copies are then reported even without a witness.
 	counting atomic.Bool
-	// noCopy makes a quarantined replica report an empty disk, because its leader is too old to know quarantines.
+	// noCopy makes a quarantined replica report that it has no entries. Its leader's host runs a version that does not
+	// know quarantines, and would otherwise count the replica as a copy.
 	noCopy atomic.Bool
 	// piggybackLeader is the last leader whose messages have shown that it reads the piggyback.
 	piggybackLeader atomic.Uint64
@@ -33,8 +34,8 @@ func (t *Tracker) ReportOwn(run *engine.Replica) {
 	t.ReportOwnTo(run, leader)
 }
 
-// ReportOwnTo is ReportOwn for a leader that an event of the engine has just announced, and that OwnLeader may not
-// return yet.
+// ReportOwnTo is like ReportOwn, but reports to the given leader. It is for a leader that an event of the engine has
+// just announced, and that Engine.OwnLeader may not return yet.
 func (t *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
 	if !ReportsCopies(run) || leader == 0 || leader == run.ID {
 		return

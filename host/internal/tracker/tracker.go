@@ -30,7 +30,7 @@ func New(e *env.Env, o Options) *Tracker {
 	return &Tracker{Env: e, engine: o.Engine, peers: o.Peers, roster: o.Roster, standings: o.Standings}
 }
 
-// Tracker knows, for each shard that this host leads, which full followers are in sync and what they have on disk (G1).
+// Tracker knows, for each shard that this host leads, which full followers are in sync and what they have on disk.
 //
 // A report proves index i in two cases. Either its term is the leader's and durable >= i: by Raft's log matching, the
 // follower then has the leader's whole prefix. Or applied >= i: an applied entry is committed, and on that disk.
@@ -43,11 +43,15 @@ type Tracker struct {
 
 	mu     sync.Mutex
 	shards map[uint64]*shardProgress
-	// standingsOf is keyed by shard. A quarantined replica is no copy, but the witness still waits for it.
+	// standingsOf is keyed by shard. A quarantined replica does not count as a copy, but entries are still held back
+	// from the witness until that replica has them.
 	standingsOf map[uint64]quarantine.Shard
-	// silent holds the silent hosts. Their replicas are out of sync even if no entry waits for them.
+	// silent holds the hosts that no longer report, or are cut off from Raft. Their replicas are out of sync even if no
+	// entry waits for them.
 	silent map[uint64]bool
-	slow   map[uint64]bool // the slow hosts; only strict queues and the catalog wait for them
+	// slow holds the hosts that the health monitor finds slow. Only the catalog and queues with strict durability wait
+	// for copies on them.
+	slow map[uint64]bool
 }
 
 // firstReportWait is how long the followers of a new shard count as able to get an entry before their first report.
@@ -70,7 +74,7 @@ type follower struct {
 	at        time.Time // when the replica last made progress
 	inSync    bool
 	rejoin    uint64    // the index that it must reach to be in sync again; 0 if none is set yet
-	askedAt   time.Time // when rejoin was set
+	askedAt   time.Time // when the field rejoin was set
 	connected bool      // its host's stream of reports is open
 }
 
@@ -161,9 +165,9 @@ func (t *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
 	}
 }
 
-// updateLocked records a report, and decides whether the follower is in sync again. Reports come by two ways, and may
-// overtake each other. So a report never lowers what a report of the same or a later term has said. The exception is
-// term 0, which says that the follower's log does not count.
+// updateLocked records a report, and decides whether the follower is in sync again. Reports come both by the peer API
+// and piggybacked on Raft messages, and may overtake each other. So a report never lowers what a report of the same or
+// a later term has said. The exception is term 0, which says that the follower's log does not count.
 func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
 	if was := f.report; r.Term != 0 && r.Term <= was.Term {
 		if r.Term < was.Term || r.Durable < was.Durable {
@@ -171,17 +175,17 @@ func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
 		}
 		r.Applied = max(r.Applied, was.Applied)
 	}
-	// Only a longer log counts as progress. A replica that accepts no entries still responds, and would otherwise hold
-	// up the witness.
+	// Only a longer log counts as progress. A replica that accepts no entries still responds, and would otherwise stay
+	// in sync, so that the leader would keep holding entries back from the witness.
 	now := time.Now()
 	if !f.inSync || r.Term != f.report.Term || r.Durable > f.report.Durable {
 		f.at = now
 	}
 	f.report = r
 	if !f.inSync {
-		// A replica that took long to reach its rejoin index still lacks all that was written meanwhile. If it counted
-		// as in sync, it would hold up the witness, and so every commit, until it had that too. It gets a new rejoin
-		// index instead.
+		// The follower is in sync again once it has applied the index f.rejoin. If it took long to get there, it still
+		// lacks all that was written meanwhile. Counting it as in sync would hold entries back from the witness, and so
+		// delay every commit, until it had those too. It gets a new index to reach instead.
 		slow := r.Applied >= f.rejoin && now.Sub(f.askedAt) > CopyTimeout && !covers(r, term, leaderApplied)
 		if f.rejoin == 0 || slow {
 			f.rejoin, f.askedAt = max(leaderApplied, 1), now
@@ -233,7 +237,8 @@ func (t *Tracker) DropReplica(shard, replica uint64) {
 
 // SetStandings replaces the standings of all shards. A quarantined replica does not count as a copy.
 //
-// The witness still waits for a quarantined replica, so that the replica can lead after a release.
+// Entries are still held back from the witness until a quarantined replica has them, so that the replica can lead once
+// its quarantine is lifted.
 func (t *Tracker) SetStandings(table map[uint64]quarantine.Shard) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -277,9 +282,10 @@ func covers(r peer.CopyReport, term, index uint64) bool {
 	return r.Term == term && r.Durable >= index || r.Applied >= index
 }
 
-// count returns how many followers have an entry on disk, and how many may still get it because they are in sync. In a
-// shard's first second every expected follower counts as "may", unless synced is set. With synced, quarantined
-// followers count too. The channel is closed at the next report.
+// count returns how many followers have an entry on disk, and how many may still get it because they are in sync. By
+// default, quarantined followers are left out, and in a shard's first second the followers that have not reported yet
+// count as able to get the entry. If the argument synced is true, neither of these rules applies. The channel is closed
+// at the next report.
 func (t *Tracker) count(shard, term, index uint64, synced bool) (have, may int, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -310,8 +316,8 @@ func (s *shardProgress) countLocked(
 	return have, may
 }
 
-// expire marks the followers as out of sync that lack an awaited index, and have made no progress for CopyTimeout.
-// since is when the wait began.
+// expire marks the followers as out of sync that lack an awaited index, and have made no progress for CopyTimeout. The
+// argument since is when the wait began.
 func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -329,8 +335,8 @@ func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
 }
 
 // FollowersInSync counts the full followers that could lead if this host were lost: they are in sync, and have every
-// entry that the witness has. A follower that returns counts once it has caught up with what the witness was sent
-// without it.
+// entry that the witness has. A follower that was away counts again once it has the entries that went to the witness
+// during its absence.
 func (t *Tracker) FollowersInSync(shard uint64) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,7 +14,8 @@ func (t *Tracker) TrySendToWitness(shard, term, index uint64) bool {
 	return true
 }
 
-// CountDurable counts the followers that pass among, are in sync, and have an index on disk.
+// CountDurable counts the followers that are in sync and have an index on disk. It counts only those for which the
+// function among returns true.
 func (t *Tracker) CountDurable(shard, term, index uint64, among func(replica uint64) bool) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

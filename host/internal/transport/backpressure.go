@@ -13,8 +13,10 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// filterMessages wraps the handler of arriving messages. It drops the messages that an outdated directory, a held-back
-// snapshot, flow control or backpressure must keep from the engine, and shows the others to the election observer.
+// filterMessages wraps the handler of arriving messages. It drops all messages if the data directory is outdated. It
+// also drops the responses of a follower whose snapshot is held back, the messages that flow control keeps from the
+// engine, and the entries for which a follower has no memory or disk space. It shows the remaining messages to the
+// election observer.
 func (f *Factory) filterMessages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		if !f.admitBatch(batch) {

@@ -77,7 +77,7 @@ type fleetIDConn struct {
 	raftio.IConnection
 	fleet func() string
 
-	joinedFor [2]string // the source and the fleet that joined was made from
+	joinedFor [2]string // the source and the fleet from which c.joined was made
 	joined    string
 }
 
@@ -148,7 +148,8 @@ func (f *fleetFilter) screen(batch raftpb.MessageBatch) bool {
 	return false
 }
 
-// messages wraps the handler of arriving messages. It removes the fleet's id from the batches that have passed screen.
+// messages wraps the handler of arriving messages. It removes the fleet's id from the batches that the method screen
+// has accepted.
 func (f *fleetFilter) messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		batch.SourceAddress, _ = splitSource(batch.SourceAddress)

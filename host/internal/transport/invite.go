@@ -19,8 +19,8 @@ import (
 // Dragonboat asks the state machine for a snapshot without saying for which follower. So a large state is first
 // answered by a placeholder, whose chunk names the follower and never leaves the host. Dragonboat counts the
 // placeholder as delivered, which changes no match index, and probes the follower ten ticks later. A follower that is
-// still fetching rejects the probe, which causes the next placeholder. A follower that has swapped its state in answers
-// with its new position.
+// still fetching rejects the probe, which causes the next placeholder. A follower that has swapped the fetched state in
+// answers with its new position.
 
 // placeholder is the content of a snapshot that is never sent. It is random, so that no user's message can pass for it.
 var placeholder = []byte(rand.Text())
@@ -37,8 +37,9 @@ func isPlaceholder(first *raftpb.Chunk) bool {
 	return len(first.Data) <= maxPlaceholderBytes && bytes.Contains(first.Data, placeholder)
 }
 
-// Save answers the engine's request for a shard's snapshot. It calls save to write the real state if the state is small
-// or a follower is known to need the stream, and a slot is free. Otherwise it writes a placeholder to w.
+// Save answers the engine's request for a shard's snapshot. It calls the function save to write the real state if the
+// state is small or a follower is known to need the stream, provided that the limit on concurrent snapshots (s.slots)
+// allows another one. Otherwise it writes a placeholder to w.
 func (s *SnapshotSender) Save(w io.Writer, shard uint64, stop <-chan struct{}, save func() error) error {
 	at, granted := s.granted.Load(shard)
 	real := !s.isLarge(shard) || granted && time.Since(at.(time.Time)) < grantFor

@@ -11,8 +11,9 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// admitBatch reports whether the engine may get a batch, which it may not if this data directory is outdated. It first
-// waits until the sender has had the chance to say so.
+// admitBatch reports whether the engine may get a batch, which it may not if this data directory is outdated. Only
+// another host can tell that, so admitBatch first waits until the sender's host has had the chance to say how far it
+// has seen this host's log get.
 func (f *Factory) admitBatch(batch raftpb.MessageBatch) bool {
 	from, err := engine.ParseTarget(batch.SourceAddress)
 	isPulse := len(batch.Requests) == 1 && batch.Requests[0].Type == raftpb.Ping
@@ -49,5 +50,5 @@ func (f *Factory) fitsLog(m *raftpb.Message) bool {
 	return false
 }
 
-// gatePoll is how often a batch that waits at the start gate asks again.
+// gatePoll is how often admitBatch checks again whether a waiting batch may go to the engine.
 const gatePoll = 5 * time.Millisecond

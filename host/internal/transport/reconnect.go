@@ -35,7 +35,7 @@ type reconnectingConn struct {
 	target  string
 	under   raftio.IConnection // nil while disconnected
 	process uint64
-	hook    func(net.Conn) // the dial hook of the first connection, which later dials reuse
+	hook    func(net.Conn) // is given each new socket; comes from the first dial's context
 }
 
 func (c *reconnectingConn) connect(ctx context.Context) (err error) {

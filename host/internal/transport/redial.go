@@ -47,9 +47,11 @@ type redialingConn struct {
 	target string
 	under  raftio.IConnection // nil while disconnected
 
-	process uint64        // the target's process at the last dial
-	since   time.Time     // when under was dialled, or else when the pause began
-	pause   time.Duration // the backoff after the last failure
+	process uint64 // the id of the target's process at the last dial
+	// since is when the present connection was dialled. While there is no connection, it is when the last failure
+	// happened, from which the backoff counts.
+	since time.Time
+	pause time.Duration // the backoff after the last failure
 }
 
 // Close implements raftio.IConnection.

@@ -24,7 +24,8 @@ func (f *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Messa
 		if !removesReceiver(m) || !isQuorumWithWitness(p, m.To) {
 			return false
 		}
-		f.tracker.DropReplica(m.ShardID, m.To) // Otherwise the witness would wait until the replica has the entry.
+		// Without this call, the entry would be held back from the witness until the removed replica has it.
+		f.tracker.DropReplica(m.ShardID, m.To)
 		return true
 	})
 }
@@ -54,7 +55,8 @@ func isQuorumWithWitness(p catalog.Placement, replica uint64) bool {
 		case r.Birth == catalog.BirthNonVoting && !r.Member:
 		case r.State == catalog.ReplicaLost:
 			return false
-		// A witness always counts, because the catalog learns late that it votes.
+		// A witness always counts as a voter, because it may already vote in Raft before the catalog records it as a
+		// member.
 		case r.Birth == catalog.BirthWitness:
 			witnesses++
 		default:

@@ -56,7 +56,7 @@ func (r *SnapshotReceiver) Chunks(next raftio.ChunkHandler) raftio.ChunkHandler 
 	return func(chunk raftpb.Chunk) bool {
 		s := r.lock(chunk.ShardID)
 		defer s.mu.Unlock()
-		// The engine would panic, because the replica's folder is gone.
+		// A chunk of a deleted shard is refused. The engine would panic at it, because the replica's folder is gone.
 		if r.roster.Catalog().Forgotten(chunk.ShardID) {
 			return false
 		}
@@ -163,14 +163,16 @@ func (r *SnapshotReceiver) Run(ctx context.Context) {
 	}
 }
 
-// Abort ends the shard's stream, if one is open, and keeps all chunks of the shard from the engine until unlock.
+// Abort ends the shard's stream, if one is open, and keeps all chunks of the shard from the engine until the caller
+// calls the returned function.
 func (r *SnapshotReceiver) Abort(shard uint64) (unlock func()) {
 	s := r.lock(shard)
 	r.endLocked(shard, s)
 	return s.mu.Unlock
 }
 
-// Forget is Abort for a replica that goes cold or is removed. It also frees the record of the shard's stream.
+// Forget does the same as Abort, for a replica that goes cold or is removed. It also frees the record of the shard's
+// stream.
 func (r *SnapshotReceiver) Forget(shard uint64) (unlock func()) {
 	s := r.lock(shard)
 	r.dropLocked(shard, s)

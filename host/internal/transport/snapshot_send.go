@@ -86,7 +86,7 @@ func (s *SnapshotSender) Size(shard uint64) uint64 {
 }
 
 // mustWait reports whether a follower's snapshot must be held back: the follower lacks the disk space, or this host's
-// replica is withheld. It records the answer for admits.
+// replica is withheld. It records the answer in s.waiting, by which the method admits drops that follower's responses.
 func (s *SnapshotSender) mustWait(to datadir.ReplicaKey) bool {
 	if s.standings.Withheld(to.Shard, s.HostID) {
 		s.waiting.LoadOrStore(to, &task.Occasionally{})
@@ -155,7 +155,8 @@ type outboundStream struct {
 	target string
 
 	conn raftio.ISnapshotConnection // is nil after the first chunk if the stream is discarded
-	// turn is the receiver's channel in perHost, while this stream has a token in it.
+	// turn is the semaphore that limits the streams to the receiving host (SnapshotSender.perHost). It is nil unless
+	// this stream holds a place in it.
 	turn           chan struct{}
 	hasSlot        bool
 	estimate, sent uint64
@@ -191,7 +192,8 @@ func (o *outboundStream) SendChunk(chunk raftpb.Chunk) error {
 	return err
 }
 
-// begin waits for the stream's turn and connects, unless the receiver fetches the state or lacks room.
+// begin waits until fewer than SnapshotsAtOnce other streams go to the same host, and then connects, unless the
+// receiver fetches the state or lacks room.
 func (o *outboundStream) begin(first *raftpb.Chunk, ofQueue bool) error {
 	if s := o.t.s; ofQueue {
 		o.estimate = s.messageBytes(first.ShardID)

@@ -22,7 +22,7 @@ type snapshotSlots struct {
 
 	mu      sync.Mutex
 	used    int
-	movedAt time.Time // when a slot was last freed, or taken by await
+	movedAt time.Time // when a slot was last freed, or taken by the method await
 }
 
 func newSnapshotSlots(most int) *snapshotSlots {

@@ -86,7 +86,8 @@ type Options struct {
 	Quiescer     *quiesce.Quiescer
 	Waker        *coldstart.Waker
 	Certificates *Certificates
-	// Pins are the logs that are kept for followers that fetch a state. WakeCatchUp is notified of each new pin.
+	// Pins is the table of the logs that are kept for followers that fetch a state. WakeCatchUp is notified of each new
+	// pin.
 	Pins        *logpin.Table
 	WakeCatchUp task.Signal
 	Config      Config
@@ -151,7 +152,8 @@ func (f *Factory) Validate(address string) bool { return CheckAddress(0, "Raft",
 
 // processAt returns an id of the process that has last reported from a Raft address, or 0 if none has. The id also
 // changes when a host is found again after its address has led to another host, so that all connections to it are
-// dialled again. The sender must do that, because an older host keeps a Raft connection that has reached it by mistake.
+// dialled again. The sender must dial again by itself, because a host that runs an older version does not close a Raft
+// connection that has reached it by mistake.
 func (f *Factory) processAt(address string) uint64 {
 	id, ok := f.roster.Book().HostAt(address)
 	if !ok {

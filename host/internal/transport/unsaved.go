@@ -11,8 +11,9 @@ import (
 )
 
 // Dragonboat sends entries before it saves them, and a shard's only voter wins and commits without any message. A power
-// loss could then take back what a follower was told. This file keeps the messages of such a voter behind its own disk,
-// and also every leader's entries for a witness.
+// loss could then take back what a follower was told. This file therefore keeps such a voter from announcing a term or
+// a commit index that is not on its own disk yet. It also makes every leader save its entries before it sends them to a
+// witness.
 
 // withoutUnsaved makes the outgoing messages safe against a power loss of this host.
 //

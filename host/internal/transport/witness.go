@@ -59,13 +59,14 @@ type witnessConn struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	sendMu waitlock.Mutex // is held while a batch is sent, and guards conn and closed
+	sendMu waitlock.Mutex // is held while a batch is sent, and guards the next two fields
 	conn   raftio.IConnection
 	closed bool
 
-	mu     sync.Mutex
-	held   map[uint64][]raftpb.Message // by shard, in order; each shard in the map has a goroutine in release
-	header raftpb.MessageBatch         // the fields of this host's batches, without messages
+	mu sync.Mutex
+	// held has the waiting messages of each shard, in order. For each shard in the map, one goroutine runs c.release.
+	held   map[uint64][]raftpb.Message
+	header raftpb.MessageBatch // the fields of this host's batches, without messages
 }
 
 // Close implements raftio.IConnection.
@@ -103,8 +104,8 @@ func (c *witnessConn) send(batch raftpb.MessageBatch) error {
 	return c.conn.SendMessageBatch(batch)
 }
 
-// hold queues the messages of a batch that must wait, and returns the others. some reports whether it queued any; if
-// not, rest is nil.
+// hold queues the messages of a batch that must wait, and returns the others. The second result reports whether it
+// queued any. If it queued none, the first result is nil, and the caller sends the whole batch.
 func (c *witnessConn) hold(batch raftpb.MessageBatch) (rest []raftpb.Message, some bool) {
 	for i := range batch.Requests {
 		m := &batch.Requests[i]
