@@ -29,9 +29,10 @@ const (
 	healthy
 )
 
-// bestFirst probes the addresses with ask, and rotates the list so that it begins with the first healthy host. If no
-// host is healthy, the list begins with a host that is cut off but answers. The probe is needed because a hanging host
-// still accepts connections, and would use up half of the timeout of each client that the command creates.
+// bestFirst probes each address by calling the function ask, and rotates the list so that it begins with the first
+// healthy host. If no host is healthy, the list begins with a host that is cut off but answers. The probe is needed
+// because a hanging host still accepts connections, and would use up half of the timeout of each client that the
+// command creates.
 func bestFirst(addrs []string, timeout time.Duration, ask func(context.Context, string) hostRank) []string {
 	if len(addrs) < 2 {
 		return addrs
@@ -104,7 +105,7 @@ func isCutOff(st *tierqv1.FleetStatusResponse) bool {
 	return 2*linked < len(st.Hosts)
 }
 
-// atAddress runs f with a fail-fast client that knows only the address addr.
+// atAddress runs f with a client that knows only the address addr, and fails at once if that host does not answer.
 func atAddress(
 	ctx context.Context, o client.Options, addr string, f func(context.Context, *client.Client) error,
 ) error {
@@ -112,8 +113,8 @@ func atAddress(
 	return WithNewClient(ctx, o, f)
 }
 
-// WithHostClient runs f with a fail-fast client that knows only the address addr, and otherwise has the settings of the
-// global flags. The context of f ends after HostTimeout.
+// WithHostClient runs f with a client that knows only the address addr, and fails at once if that host does not answer.
+// The client's other settings come from the global flags. The context of f ends after HostTimeout.
 func (a *App) WithHostClient(ctx context.Context, addr string, f func(context.Context, *client.Client) error) error {
 	o, err := a.ClientOptions()
 	if err != nil {

@@ -20,7 +20,7 @@ func QueueArgs(_ *cobra.Command, args []string) error { return CheckName("queue"
 func GroupArgs(_ *cobra.Command, args []string) error { return CheckQueueAndGroup(args[0], args[1]) }
 
 // CheckName returns a usage error if name is not a valid name, so that the command fails before it contacts a fleet.
-// what is the kind of name for the error message, such as "queue".
+// The first argument is the kind of name for the error message, such as "queue".
 func CheckName(what, name string) error {
 	if !queue.ValidName(name) {
 		return Usagef("%s name %q: names are 1 to %d characters of A-Z a-z 0-9 . _ - and do not begin with . or $",

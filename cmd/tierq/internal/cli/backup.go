@@ -14,8 +14,8 @@ import (
 const namedPartitions = 100
 
 // BackupProgress returns a callback that prints the progress of a backup or restore on stderr. Each line begins with
-// verb, such as "saved". The callback prints at most one line a second, plus a line at the start and at the end of each
-// of the first namedPartitions partitions.
+// the given verb, such as "saved". The callback prints at most one line a second, plus a line at the start and at the
+// end of each of the first namedPartitions partitions.
 func (a *App) BackupProgress(verb string) backup.Progress {
 	var last time.Time
 	key, begun := "", 0

@@ -41,8 +41,8 @@ func CancelText(err error) (state string, ok bool) {
 	return "", false
 }
 
-// Cancelled returns the error for a command that has noticed by itself that its context was cancelled. state tells the
-// user how far the command has come.
+// Cancelled returns the error for a command that has noticed by itself that its context was cancelled. The given text
+// tells the user how far the command has come.
 func Cancelled(state string) error {
 	return &code.Error{Code: code.Cancelled, Effect: code.EffectNone, Text: state, Cause: context.Canceled}
 }
@@ -76,7 +76,8 @@ func readUntilCancelled[T any](ctx context.Context, read func() (T, error)) (val
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
-	// own is a private buffer, because an abandoned read must not write to the caller's buffer later.
+	// The field own is a private buffer to read into, because an abandoned read must not write to the caller's buffer
+	// later.
 	own []byte
 }
 
@@ -93,7 +94,7 @@ func (s *contextReader) Read(p []byte) (int, error) {
 }
 
 // FileRunE returns a cobra RunE function for a command that only reads local files. Reading can take hours and takes no
-// context, so Ctrl-C makes the command return without waiting for read.
+// context, so Ctrl-C makes the command return without waiting for the given function to finish.
 func FileRunE(read func(args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		_, err := readUntilCancelled(cmd.Context(), func() (any, error) { return nil, read(args) })

@@ -81,7 +81,7 @@ func WithNewClient(ctx context.Context, o client.Options, f func(context.Context
 	}
 	defer func() {
 		done, cancel := context.WithCancel(context.Background())
-		cancel() // Close need not wait, because f has already waited for the responses that it needs.
+		cancel() // The cancel keeps Close from waiting. f has already got the responses that it needs.
 		_ = c.Close(done)
 	}()
 	return f(ctx, c)
@@ -94,9 +94,10 @@ const NoteTimeout = 3 * time.Second
 // PollInterval is the pause between two polls of a long operation in the fleet, such as a drain or a rebuild.
 const PollInterval = 500 * time.Millisecond
 
-// RunSteps calls step repeatedly with a fail-fast client, until step returns an error or reports that no work is left.
-// Each API call has its own time limit, so a long scan does not time out as a whole. From the second step on, a
-// terminal shows a progress bar with the fraction (0 to 1) and the text that step returns.
+// RunSteps calls the function step repeatedly with a client that fails at once if no address answers, until that
+// function returns an error or reports that no work is left. Each API call has its own time limit, so a long scan does
+// not time out as a whole. From the second step on, a terminal shows a progress bar with the fraction (0 to 1) and the
+// text that step returns.
 func (a *App) RunSteps(ctx context.Context,
 	step func(context.Context, *client.Client) (more bool, progress float64, text string, err error)) error {
 	var mu sync.Mutex

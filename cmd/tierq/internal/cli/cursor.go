@@ -50,7 +50,8 @@ func (c *Cursor) Set(text string) error {
 func (c *Cursor) Type() string { return "cursor" }
 
 // Check returns a usage error if the cursor comes from another kind of list, or from a different partition than
-// --partition names. delayed is true for a list of delayed messages, the only kind whose cursors have a due time.
+// --partition names. The argument delayed is true for a list of delayed messages, the only kind whose cursors have a
+// due time.
 func (c *Cursor) Check(in PartitionFlag, delayed bool) error {
 	if c.Address != 0 && (delayed != (c.DueMs != 0) || in.Number != nil && *in.Number != c.Partition) {
 		return Usagef("--cursor %s belongs to another list: repeat the command that printed it", c)
@@ -61,9 +62,9 @@ func (c *Cursor) Check(in PartitionFlag, delayed bool) error {
 // MaxPage is the maximum number of rows that a host returns in one response.
 const MaxPage = 1000
 
-// ReadPages calls page repeatedly until it has limit rows, or the list ends. If the list has more rows, next is the
-// first row beyond the limit. ReadPages fetches that extra row because a host may return a continuation position even
-// if no rows follow.
+// ReadPages calls the function page repeatedly until the number of rows reaches the limit, or the list ends. If the
+// list has more rows, ReadPages also returns the first row beyond the limit. ReadPages fetches that extra row because a
+// host may return a continuation position even if no rows follow.
 func ReadPages[T any](
 	limit uint32, page func(n uint32) (rows []*T, more bool, err error),
 ) (rows []*T, next *T, _ error) {

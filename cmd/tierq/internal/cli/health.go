@@ -88,8 +88,8 @@ func HasLeader(p *tierqv1.Partition) bool {
 }
 
 // FillDataCopies fills in DataCopies, the number of in-sync full replicas, which only a partition's leader knows. It
-// asks the leaders of q's partitions concurrently, and skips the API addresses in skip. DataCopies stays 0 if a leader
-// does not answer.
+// asks the leaders of q's partitions concurrently, except for those whose API address is in the given set. DataCopies
+// stays 0 if a leader does not answer.
 func (a *App) FillDataCopies(ctx context.Context, q *tierqv1.Queue, skip map[string]bool) {
 	led := map[string][]int{}
 	for i, p := range q.Partitions {

@@ -9,13 +9,13 @@ import (
 // PartitionFlag is the value of --partition. Number is nil if the flag was not given.
 type PartitionFlag struct{ Number *uint32 }
 
-// Register adds the flag --partition to c. missing is the help text for what the command does without the flag, such as
-// AllPartitions.
+// Register adds the flag --partition to c. The argument missing is the help text for what the command does without the
+// flag, such as AllPartitions.
 func (f *PartitionFlag) Register(c *cobra.Command, missing string) {
 	c.Flags().Var(f, "partition", "partition number, from 0 (default: "+missing+")")
 }
 
-// These texts are the usual values for the argument missing of Register.
+// These are the usual help texts, for PartitionFlag.Register, that say what a command does without --partition.
 const (
 	AllPartitions = "all"
 	OnlyPartition = "the only partition; required if the queue has several"

@@ -21,9 +21,9 @@ type progress struct {
 
 const progressEvery = 200 * time.Millisecond
 
-// StartProgress starts to draw a progress line on w, and calls line for the current numbers and text before each
-// redraw. It draws nothing unless w is a terminal or force is set. The returned function stops the drawing, and ends
-// the line.
+// StartProgress starts to draw a progress line on w, and gets the current numbers and text from the callback before
+// each redraw. It draws nothing unless w is a terminal or the argument force is true. The returned function stops the
+// drawing, and ends the line.
 func StartProgress(w io.Writer, force bool, line func() (done, total int64, text string)) func() {
 	if !force && !IsTerminal(w) {
 		return func() {}

@@ -7,17 +7,18 @@ import (
 )
 
 // WarnIfReadable prints a warning on stderr if the file at path, which holds a token or a key, is readable by its group
-// or by all users. flag is the flag that named the file.
+// or by all users. The first argument is the flag that named the file.
 func (a *App) WarnIfReadable(flag, path string) {
 	if info, err := os.Stat(path); err == nil && readableByOthers(info) {
 		a.Note(fmt.Sprintf("warning: other users can read the file of %s: run `chmod 600 %s`", flag, path))
 	}
 }
 
-// IssueToken calls issue to create a token, and returns the text to show to the user. If path is empty, that text is
-// the token itself. Otherwise IssueToken writes the token to a new file at path, and the text names the file.
+// IssueToken calls the given function to create a token, and returns the text to show to the user. If path is empty,
+// that text is the token itself. Otherwise IssueToken writes the token to a new file at path, and the text names the
+// file.
 //
-// The file must not exist yet, so that no symbolic link is followed. It is created before issue is called, so that a
+// The file must not exist yet, so that no symbolic link is followed. The file is created before the token, so that a
 // bad path cannot cause a token to be issued and then lost.
 func (a *App) IssueToken(path string, issue func() (string, error)) (shown string, err error) {
 	if path == "" {

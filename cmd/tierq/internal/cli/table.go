@@ -226,8 +226,8 @@ func (t *Table) fields(i int) []field {
 	return slices.Concat(fields, wide, t.extras[i])
 }
 
-// AddColumnIfUsed appends a column to t, which must have one row for each item. cell returns an item's value. The
-// column is left out if every value is zero.
+// AddColumnIfUsed appends a column to t, which must have one row for each item. The function cell returns an item's
+// value. The column is left out if every value is zero.
 func AddColumnIfUsed[Item any, Cell comparable](t *Table, column string, items []Item, cell func(Item) Cell) {
 	var zero Cell
 	if !slices.ContainsFunc(items, func(item Item) bool { return cell(item) != zero }) {

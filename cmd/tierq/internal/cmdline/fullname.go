@@ -41,12 +41,13 @@ func moveTenants(c *cobra.Command, args []string) error {
 	return cmp.Or(own.setTenantFlag(), saved.setTenantFlag())
 }
 
-// fullNames collects the tenant from those queue names of a command line that belong to one tenant flag, either
-// --tenant or --from-tenant.
+// fullNames collects the tenant from the queue names on a command line that have the form TENANT/QUEUE. One fullNames
+// covers the names that one flag applies to, either --tenant or --from-tenant.
 type fullNames struct {
 	cmd  *cobra.Command
 	flag *pflag.Flag
-	// full is the first name that had a tenant, and tenant is that tenant. bare is the first name that had none.
+	// n.full is the first queue name that was given as TENANT/QUEUE, and n.tenant is its tenant. n.bare is the first
+	// queue name that was given without a tenant.
 	tenant, full, bare string
 	err                error
 }

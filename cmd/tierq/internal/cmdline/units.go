@@ -23,7 +23,7 @@ func WrapFlags(c *cobra.Command) {
 // and also the forms of package notation, such as 7d or 10GiB. The help still shows the flag's original type.
 type withUnits struct {
 	pflag.Value
-	// plain converts one value with a unit to the form that pflag can parse.
+	// The function plain converts one value with a unit to the form that pflag can parse.
 	plain func(string) (string, error)
 }
 

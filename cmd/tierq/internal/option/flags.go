@@ -153,8 +153,8 @@ func (f *Flags[M]) thousandths(n, scale float64) (any, error) {
 	return uint32(math.Round(n * scale)), nil
 }
 
-// named returns the names of the single-valued flags that have the given unit, for an error message, as in "--a, --b
-// and --c".
+// The method named returns the names of the single-valued flags that have the given unit, for an error message, as in
+// "--a, --b and --c".
 func (f *Flags[M]) named(unit definitions.Unit) string {
 	var names []string
 	for _, o := range f.flags {
@@ -168,8 +168,8 @@ func (f *Flags[M]) named(unit definitions.Unit) string {
 	return strings.Join(names, "")
 }
 
-// given reports whether the user has given the flag for an option. field is the option's name in the API, such as
-// "backoff_cap_ms".
+// The method given reports whether the user has given the flag for an option. The argument is the option's name in the
+// API, such as "backoff_cap_ms".
 func (f *Flags[M]) given(field string) bool {
 	return slices.ContainsFunc(f.flags, func(o optionFlag) bool { return o.Field == field && o.flag.Changed })
 }

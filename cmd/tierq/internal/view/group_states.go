@@ -28,7 +28,7 @@ func StateCells(a *tierqv1.GroupAccount) []any {
 }
 
 // AddStateColumns appends the counts of messages by state to a table with one row for each group. On a terminal, the
-// columns named in before come first, and the states follow them.
+// columns that the last argument names come first, and the states follow them.
 func AddStateColumns(t *cli.Table, groups []*tierqv1.Group, before ...string) {
 	t.Columns = append(t.Columns, StateColumns...)
 	accounts := make([]*tierqv1.GroupAccount, len(groups))

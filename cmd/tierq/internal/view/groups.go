@@ -25,8 +25,8 @@ func addFilters(t *cli.Table, groups []*tierqv1.Group) {
 	}
 }
 
-// SplitByPartition returns the groups to list in t, one for each row. Without split, the result is gs. With split, it
-// has one element for each partition of each group, and t gets the column PARTITION.
+// SplitByPartition returns the groups to list in t, one for each row. If the argument split is false, the result is gs.
+// Otherwise it has one element for each partition of each group, and t gets the column PARTITION.
 func SplitByPartition(t *cli.Table, gs []*tierqv1.Group, split bool) []*tierqv1.Group {
 	if !split {
 		return gs

@@ -50,8 +50,8 @@ func (q *quotaFlags) hasLimits() bool {
 	return given("max-partitions") || given("max-groups") || given("max-leases") || given("max-streams")
 }
 
-// over returns the tenant to store: the quotas of the existing tenant have, overridden by the flags that were given.
-// have may be nil.
+// The method over returns the tenant to store: the quotas of the existing tenant, overridden by the flags that were
+// given. The existing tenant, which is the second argument, may be nil.
 func (q *quotaFlags) over(name string, have *tierqv1.Tenant) *tierqv1.Tenant {
 	t := &tierqv1.Tenant{
 		Name: name, MaxQueues: have.GetMaxQueues(), MaxBytes: have.GetMaxBytes(), PublishRate: have.GetPublishRate(),
@@ -66,7 +66,7 @@ func (q *quotaFlags) over(name string, have *tierqv1.Tenant) *tierqv1.Tenant {
 	return t
 }
 
-// compare returns an error for the first quota flag whose value differs from the existing tenant have. As in every
+// compare returns an error for the first quota flag whose value differs from the existing tenant's quota. As in every
 // create command, the value 0 counts as not given.
 func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 	for _, quota := range []struct {
@@ -90,9 +90,9 @@ func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 	return nil
 }
 
-// quotaCommand completes c as a command that takes a tenant's name and the quota flags. plan receives the existing
-// tenant, or nil if there is none. It returns the tenant to store, or nil to change nothing. show prints the resulting
-// tenant.
+// quotaCommand completes c as a command that takes a tenant's name and the quota flags. The callback plan receives the
+// existing tenant, or nil if there is none. It returns the tenant to store, or nil to change nothing. The callback show
+// prints the resulting tenant.
 func quotaCommand(a *cli.App, c *cobra.Command, show func(*cli.Table) error,
 	plan func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error)) *cobra.Command {
 	var quotas quotaFlags

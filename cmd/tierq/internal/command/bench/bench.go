@@ -92,7 +92,8 @@ type bench struct {
 	// sync is the median time of one fdatasync.
 	sync time.Duration
 
-	// The progress line reads these fields from its own goroutine. done and total are milliseconds of measuring time.
+	// The progress line reads these fields from its own goroutine. b.done is the measuring time that has passed and
+	// b.total the planned time, both in milliseconds.
 	done, total atomic.Int64
 	what        atomic.Value
 }
@@ -181,24 +182,26 @@ func ratio(a, b float64) float64 {
 	return a / b
 }
 
-// proposeBatch is the maximum number of messages in one Raft command of the baseline loop.
+// proposeBatch is the maximum number of messages in one Raft command of the BenchPropose call. That call makes the
+// leader propose Raft entries in a loop, as a baseline to compare the publish rate with.
 const proposeBatch = 128
 
-// A host enforces these limits on the baseline loop: the size of a command with several messages, and the duration of
-// the loop.
+// A host enforces these limits on the BenchPropose call, in which the leader proposes Raft entries in a loop to measure
+// Raft alone. They bound the size of a command with several messages, and the duration of the loop.
 const (
 	maxProposeBytes    = 1 << 20
 	maxProposeDuration = 30 * time.Second
 )
 
-// propose runs the baseline loop on the leader. The loop only proposes Raft entries, without the rest of the publish
-// path.
+// propose has the leader propose Raft entries in a loop, without the rest of the publish path. The loop's rate is a
+// baseline to compare the publish rate with.
 func (b *bench) propose(ctx context.Context, c *client.Client, size, inFlight int) (*tierqv1.BenchProposeResponse, error) {
 	return c.BenchPropose(ctx, proposeRequest(b.queues[0], size, inFlight, b.f.duration))
 }
 
-// proposeRequest returns the request for a baseline loop that keeps inFlight messages in flight. The loop keeps fewer
-// in flight if the messages are so large that a full batch would exceed maxProposeBytes.
+// proposeRequest returns the request that makes the leader propose Raft entries in a loop, which keeps inFlight
+// messages in flight. The loop keeps fewer in flight if the messages are so large that a full batch would exceed
+// maxProposeBytes.
 func proposeRequest(queue string, size, inFlight int, duration time.Duration) *tierqv1.BenchProposeRequest {
 	return &tierqv1.BenchProposeRequest{
 		Queue:        queue,

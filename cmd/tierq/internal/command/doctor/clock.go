@@ -8,8 +8,8 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// acceptClock implements --accept-clock. It shows a host's system clock and its offset from the other hosts. If yes is
-// set, it also tells the host to accept that clock as correct.
+// acceptClock implements --accept-clock. It shows a host's system clock and its offset from the other hosts. If the
+// user has confirmed with --yes, it also tells the host to accept that clock as correct.
 func acceptClock(ctx context.Context, a *cli.App, text string, yes bool) error {
 	id, err := cli.ParseHostID(text)
 	if err != nil {

@@ -9,11 +9,12 @@ import (
 )
 
 // maxColdRead is the largest number of cold (idle) queues that the doctor reads one by one. If there are more, it uses
-// a host's periodic survey instead.
+// the findings from a host's survey instead, which is the fleet-wide data that the host collects for monitoring.
 const maxColdRead = 100
 
-// examineCold takes the findings about cold queues from a host's periodic survey, if more than maxColdRead queues are
-// cold. It reports whether it did so. If not, the caller must read the cold queues like all others.
+// examineCold takes the findings about cold queues from the fleet-wide data that a host collects for monitoring (its
+// survey), if more than maxColdRead queues are cold. It reports whether it did so. If not, the caller must read the
+// cold queues like all others.
 func examineCold(ctx context.Context, a *cli.App, c *client.Client, d *examination) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.TimeoutOr(queueTimeout))
 	defer cancel()

@@ -27,8 +27,8 @@ type examination struct {
 	grace  grace
 	// unresponsive is the set of API addresses that have not answered.
 	unresponsive map[string]bool
-	// skipCold is true if the findings about cold queues have come from a survey, so that those queues need not be
-	// read.
+	// skipCold is true if the findings about cold queues have come from the fleet-wide data that a host collects for
+	// monitoring, so that those queues need not be read.
 	skipCold bool
 }
 
@@ -39,7 +39,7 @@ const (
 )
 
 // check records the result of the named check for one subject, such as a queue. If ok is false, it adds a finding with
-// the severity bad and the formatted text.
+// the formatted text, and with the severity that the argument bad gives.
 func (d *examination) check(name, subject string, ok bool, bad, format string, args ...any) {
 	d.Check(name, d.prefix+subject, ok, bad, format, args...)
 }

@@ -37,8 +37,8 @@ type examinedQueue struct {
 type queueReading struct {
 	// queue is nil if even the lookup of the queue's partitions failed.
 	queue *tierqv1.Queue
-	// err is the error from reading the queue's details, if any. stalled is true if a partition already lacked a
-	// working leader, which then explains that error.
+	// err is the error from reading the queue's details, if any. The field stalled is true if a partition already
+	// lacked a working leader, which then explains that error.
 	err     error
 	stalled bool
 

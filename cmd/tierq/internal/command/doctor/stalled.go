@@ -41,9 +41,9 @@ func (g *grace) begin() (end time.Time, done func()) {
 	}
 }
 
-// withGrace returns a context for reading a shard. If the shard is stalled, the context ends when the grace budget runs
-// out, so that one stalled shard cannot keep the doctor from examining the others. withGrace is safe for concurrent
-// use.
+// withGrace returns a context for reading a shard. If the shard is stalled, the context ends when the time that all
+// waits for a leader share (see grace) runs out, so that one stalled shard cannot keep the doctor from examining the
+// others. withGrace is safe for concurrent use.
 func (d *examination) withGrace(ctx context.Context, stalled bool) (context.Context, context.CancelFunc) {
 	if !stalled {
 		return context.WithCancel(ctx)
@@ -54,9 +54,9 @@ func (d *examination) withGrace(ctx context.Context, stalled bool) (context.Cont
 	return ctx, cancel
 }
 
-// afterElection calls read repeatedly while elects reports that the latest response shows an election, and returns the
-// latest response. It gives up when the grace budget runs out. The wait avoids false alarms: a host briefly knows no
-// leader during a leader transfer, and just after its own start.
+// afterElection repeats the call read while the function elects reports that the latest response shows an election, and
+// returns the latest response. It gives up when the time that all waits for a leader share (see grace) runs out. The
+// wait avoids false alarms: a host briefly knows no leader during a leader transfer, and just after its own start.
 func afterElection[T any](
 	ctx context.Context, d *examination, last T, elects func(T) bool, read func(context.Context) (T, error),
 ) T {

@@ -73,7 +73,7 @@ type adminListener struct {
 }
 
 // probeAdmins starts a probe of each admin address in the background, so that the wait for an unresponsive host
-// overlaps with the other checks. done cancels the probes, and closes the connections.
+// overlaps with the other checks. The returned function cancels the probes, and closes the connections.
 func probeAdmins(ctx context.Context, addrs []string) (all []adminListener, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	hc := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}

@@ -11,8 +11,8 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// Commands returns the top-level commands status, host, rebalance, replicate, leader and events. The caller
-// supplies join, the subcommand `host join`, because that command belongs to package server.
+// Commands returns the top-level commands status, host, rebalance, replicate, leader and events. The caller supplies
+// the subcommand `host join`, because that command belongs to package server.
 func Commands(a *cli.App, join *cobra.Command) []*cobra.Command {
 	return []*cobra.Command{
 		statusCommand(a),

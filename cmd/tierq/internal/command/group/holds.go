@@ -40,9 +40,9 @@ func groupHolds(a *cli.App) *cobra.Command {
 	return c
 }
 
-// listHolds prints up to limit holds, starting at the cursor at. After the limit is reached, it asks for one more hold
-// in a separate call to learn whether the list continues. A cursor alone does not tell, because no holds may follow it.
-// The call must be separate because the API returns a cursor only for a whole page.
+// listHolds prints up to limit holds, starting at the given cursor. After the limit is reached, it asks for one more
+// hold in a separate call to learn whether the list continues. A cursor alone does not tell, because the host may
+// return one even if no hold follows. The call must be separate because the API returns a cursor only for a whole page.
 func listHolds(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.ListHoldsRequest, at cli.Cursor,
 	limit uint32) error {
 	t := cli.NewTable("SCOPE", "KEY", "UNTIL", "PARTITION", "ADDRESS")

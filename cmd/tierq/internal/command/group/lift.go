@@ -53,8 +53,8 @@ func groupLift(a *cli.App) *cobra.Command {
 	return c
 }
 
-// lift ends the selected holds. Messages may then still be waiting for their own delay or backoff. If retry is set,
-// lift makes them ready at once, and otherwise it tells the user how many are waiting.
+// lift ends the selected holds. Messages may then still be waiting for their own delay or backoff. If the argument
+// retry is true, lift makes them ready at once, and otherwise it tells the user how many are waiting.
 func lift(ctx context.Context, a *cli.App, req *tierqv1.LiftHoldsRequest, retry bool) error {
 	t := cli.NewTable("LIFTED", "RETRIED")
 	var lifted uint64

@@ -212,9 +212,10 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	return addresses, nil
 }
 
-// repeatUntilDone calls round repeatedly until no dead letters are left, or --limit is reached. round makes one API
-// call with its own time limit. It returns the number of dead letters that it processed, and the address to continue
-// from, or 0 at the end. If a later round fails, the user is told the --from value with which to resume.
+// repeatUntilDone calls the function round repeatedly until no dead letters are left, or --limit is reached. That
+// function makes one API call with its own time limit. It returns the number of dead letters that it processed, and the
+// address to continue from, or 0 at the end. If a later round fails, the user is told the --from value with which to
+// resume.
 func repeatUntilDone(
 	a *cli.App, f *deadSelection, round func(from, limit uint64) (done, next uint64, err error),
 ) error {
@@ -238,8 +239,8 @@ func repeatUntilDone(
 	}
 }
 
-// addressesFrom returns the part of addresses that begins with from, in the original order. It returns all addresses if
-// from is 0.
+// addressesFrom returns the rest of the list that begins with the given address, in the original order. It returns the
+// whole list if that address is 0.
 func addressesFrom(addresses []uint64, from uint64) []uint64 {
 	if i := slices.Index(addresses, from); i >= 0 {
 		return addresses[i:]
@@ -247,8 +248,8 @@ func addressesFrom(addresses []uint64, from uint64) []uint64 {
 	return addresses
 }
 
-// startUnlessListed returns the FromAddress for a request. That is from if the user has listed no addresses, and
-// otherwise 0, because a request cannot have both.
+// startUnlessListed returns the FromAddress for a request. That is the given start address if the user has listed no
+// addresses. Otherwise it is 0, because a request cannot have both a list and a start address.
 func startUnlessListed(addresses []uint64, from uint64) uint64 {
 	if len(addresses) > 0 {
 		return 0

@@ -14,7 +14,7 @@ import (
 )
 
 // givenName is the value of a flag that names a queue. It distinguishes an empty value from a missing flag, for which
-// given is nil.
+// n.given is nil.
 type givenName struct{ given *string }
 
 // String implements pflag.Value.

@@ -133,7 +133,7 @@ func (r *redriveRun) printCounts(redriven, skipped uint64) error {
 }
 
 // runFromClient redrives the dead letters in the group by direct calls from this process, without a background redrive.
-// refusal is the error with which the fleet refused a background redrive, or nil if none was requested.
+// The argument refusal is the error with which the fleet refused a background redrive, or nil if none was requested.
 func (r *redriveRun) runFromClient(ctx context.Context, c *client.Client, refusal error) error {
 	sum, err := r.inGroup(ctx, c, false)
 	if err == nil {
@@ -145,9 +145,9 @@ func (r *redriveRun) runFromClient(ctx context.Context, c *client.Client, refusa
 	return errors.Join(r.printCounts(sum.GetRedriven(), sum.GetSkipped()), err)
 }
 
-// reportLeftOut tells the user that refusal has kept the moved dead letters out of the redrive. If no other dead
-// letters were found, it returns refusal as the command's error instead of printing a note. It does nothing if the
-// group has no dead-letter queue.
+// reportLeftOut tells the user that the dead letters in the dead-letter queue were not redriven, because the fleet has
+// refused a background redrive. If no other dead letters were found, it returns the fleet's refusal as the command's
+// error instead of printing a note. It does nothing if the group has no dead-letter queue.
 func (r *redriveRun) reportLeftOut(ctx context.Context, c *client.Client, refusal error, found uint64) error {
 	if refusal == nil {
 		return nil

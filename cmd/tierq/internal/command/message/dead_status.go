@@ -77,8 +77,8 @@ func deadCancel(a *cli.App) *cobra.Command {
 	return c
 }
 
-// withRedrives fetches the redrives that the arguments QUEUE [ID] select, keeps those of group if that is set, and runs
-// f with them.
+// withRedrives fetches the redrives that the arguments QUEUE [ID] select, keeps only those of the given group unless
+// its name is empty, and runs f with them.
 func withRedrives(ctx context.Context, a *cli.App, args []string, group string,
 	f func(context.Context, *client.Client, []*tierqv1.Redrive) error) error {
 	if err := cli.CheckQueueAndGroup(args[0], group); err != nil {

@@ -90,8 +90,9 @@ func bulkCommand(a *cli.App, action tierqv1.Act, verb, short, more string) *cobr
 	return c
 }
 
-// bulkRequests returns the requests for a bulk operation. words are the addresses from the command line. Without
-// addresses the result is req alone. Otherwise each request has at most cli.MaxPage addresses, all of one partition.
+// bulkRequests returns the requests for a bulk operation. The argument words holds the addresses from the command line.
+// Without addresses the result is req alone. Otherwise each request has at most cli.MaxPage addresses, all of one
+// partition.
 func bulkRequests(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierqv1.ActOnMessagesRequest, _ error) {
 	if len(words) == 0 {
 		req.Query = cmp.Or(req.Query, &tierqv1.MessageQuery{})

@@ -21,8 +21,8 @@ func asksForDead(q *tierqv1.MessageQuery) bool {
 	return slices.Contains(q.GetStates(), tierqv1.MessageState_MESSAGE_STATE_DEAD)
 }
 
-// withNoteClient runs note with a client and the time limit cli.NoteTimeout. It ignores all errors, because a note must
-// not change the command's result.
+// withNoteClient runs the given function, which prints a note, with a client and the time limit cli.NoteTimeout. It
+// ignores all errors, because a note must not change the command's result.
 func withNoteClient(ctx context.Context, a *cli.App, note func(context.Context, *client.Client)) {
 	ctx, cancel := context.WithTimeout(ctx, cli.NoteTimeout)
 	defer cancel()
@@ -43,8 +43,8 @@ func noteMovedAfterSearch(ctx context.Context, a *cli.App, req *tierqv1.FindMess
 }
 
 // noteMovedAfterBulk prints a note if a retry or a removal may have missed moved dead letters. That is possible if the
-// operation selected the state dead, or matched fewer messages than the user listed. matched is the number of messages
-// that it matched.
+// operation selected the state dead, or matched fewer messages than the user listed. The argument matched is the number
+// of messages that it matched.
 func noteMovedAfterBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequest, matched uint64) {
 	named := 0
 	for _, req := range calls {

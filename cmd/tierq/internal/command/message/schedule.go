@@ -93,7 +93,7 @@ type scheduleWriter func(*client.Client, context.Context,
 	*tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error)
 
 // withScheduleFlags completes c as `schedule create` or `schedule put`. It adds the flags that define a schedule, and a
-// RunE function that stores the schedule with write.
+// RunE function that stores the schedule by calling the given scheduleWriter.
 func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobra.Command {
 	var f scheduleFlags
 	c.Args = scheduleArgs

@@ -214,7 +214,8 @@ type lineSender struct {
 	window *sendWindow
 
 	read, acked, duplicates, refused, unknown, bytes atomic.Int64
-	// readBytes is the size of the lines read so far. Like bytes, it counts one extra byte for each line end.
+	// readBytes is the size of the lines read so far. Like the field s.bytes, it counts one extra byte for each line
+	// end.
 	readBytes atomic.Int64
 	// first is the first publish error. Read it only after the counting goroutine has finished.
 	first  error
@@ -336,7 +337,8 @@ func (s *lineSender) count(ctx context.Context, f sentLine) {
 	s.failed.Store(true)
 }
 
-// outlasting returns a context that is cancelled the duration by after ctx ends, or as soon as release is called.
+// outlasting returns a context that lasts for the given duration beyond the end of ctx. Calling the returned function
+// cancels it at once.
 func outlasting(ctx context.Context, by time.Duration) (_ context.Context, release func()) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })

@@ -12,8 +12,8 @@ import (
 // maxAtomicLines is the maximum number of lines that `tierq send --atomic` accepts.
 const maxAtomicLines = 8192
 
-// conditions returns the publish options that --atomic, --partition and --expect-last select. changed reports whether a
-// flag was given.
+// conditions returns the publish options that --atomic, --partition and --expect-last select. The function in the
+// argument reports whether a flag was given.
 func (f *sendFlags) conditions(changed func(string) bool) client.PublishOptions {
 	o := client.PublishOptions{Atomic: f.atomic, Partition: f.in.Number}
 	if changed("expect-last") {

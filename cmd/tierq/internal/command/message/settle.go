@@ -27,8 +27,8 @@ const maxReceipts = 1000
 type settleFunc func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled,
 	error)
 
-// settleOne returns a subcommand of `tierq settle`, which takes the arguments QUEUE RECEIPT... and calls do. check
-// validates the subcommand's own flags before the fleet is contacted.
+// settleOne returns a subcommand of `tierq settle`, which takes the arguments QUEUE RECEIPT... and makes the API call
+// through the given settleFunc. The function check validates the subcommand's own flags before the fleet is contacted.
 func settleOne(a *cli.App, use, short string, check func() error, do settleFunc) *cobra.Command {
 	var group string
 	c := &cobra.Command{

@@ -60,8 +60,8 @@ func queueGrow(a *cli.App) *cobra.Command {
 const (
 	// growthPollInterval is how often awaitGrowth polls a queue that is getting more partitions.
 	growthPollInterval = 100 * time.Millisecond
-	// growthMissingTimeout is how long a queue may show no growth before awaitGrowth concludes that the growth was
-	// cancelled. The delay is needed because the polled host may not have heard of the growth yet.
+	// growthMissingTimeout is how long a queue may report no addition of partitions before awaitGrowth concludes that
+	// the addition was cancelled. The delay is needed because the polled host may not have heard of the addition yet.
 	growthMissingTimeout = 3 * time.Second
 )
 

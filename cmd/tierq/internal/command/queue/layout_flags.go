@@ -75,8 +75,8 @@ func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	return cli.QueueArgs(c, args)
 }
 
-// change returns the layout change that the flags ask for. has is the queue's current layout, or zero with --all. If
-// only one of --replicas and --witnesses is given, change derives the other.
+// change returns the layout change that the flags ask for. The argument is the queue's current layout, or zero with
+// --all. If only one of --replicas and --witnesses is given, the method derives the other.
 func (l *layoutFlags) change(has catalog.Layout) (*tierqv1.LayoutChange, error) {
 	c := &tierqv1.LayoutChange{Cancel: l.cancel, DryRun: l.dryRun}
 	want := catalog.Layout{Replicas: l.replicas, Witnesses: l.witnesses}

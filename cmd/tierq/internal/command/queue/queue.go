@@ -161,8 +161,8 @@ func queueDescribe(a *cli.App) *cobra.Command {
 }
 
 // printQueue prints the output of `tierq queue describe`. As text, that is a table each for the queue, its replicas and
-// its groups, plus tables for a running growth g and for labels if there are any. With --json it is one object, in
-// which the replicas and the groups are arrays.
+// its groups, plus tables for an addition of partitions that is under way (g) and for labels if there are any. With
+// --json it is one object, in which the replicas and the groups are arrays.
 func printQueue(a *cli.App, q *tierqv1.Queue, g *tierqv1.Growth) error {
 	head := cli.NewTable("QUEUE", "ID", "MESSAGES", "BYTES", "DELAYED", "LAST_ADDRESS", "ORDERING", "DURABILITY")
 	row := []any{q.Name, q.Id, q.Messages, q.Bytes, q.Delayed, q.LastAddress, orderingName(q.Options), durabilityName(q.Options)}

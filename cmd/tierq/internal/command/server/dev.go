@@ -52,7 +52,7 @@ var (
 )
 
 // programName returns the shell command that starts this program from the working directory, for the examples that
-// `tierq dev` prints. started is os.Args[0].
+// `tierq dev` prints. The argument is os.Args[0].
 func programName(started string) string {
 	if builtByGoRun.MatchString(filepath.ToSlash(started)) {
 		if _, err := os.Stat("cmd/tierq/main.go"); err == nil {

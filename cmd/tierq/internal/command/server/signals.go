@@ -24,7 +24,7 @@ func UntilHangup(ctx context.Context, a *cli.App) context.Context {
 }
 
 // untilSecondSignal returns a context that ends on the second stop signal, with which the user cuts a graceful shutdown
-// short. SIGINT and SIGTERM count as either signal, but SIGHUP can only be the first.
+// short. SIGINT and SIGTERM can each be the first or the second signal, but SIGHUP counts only as the first.
 func untilSecondSignal() (ctx context.Context, release func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 4)

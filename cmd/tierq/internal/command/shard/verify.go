@@ -65,7 +65,8 @@ func printExamined(a *cli.App, q *tierqv1.Queue, found []backup.Examined) error 
 			bad++
 		}
 		// e.API is normally the host's address. A host without an API address is read through another host, at
-		// ADDRESS/hosts/ID. path.Base gives the key of hosts in both cases.
+		// ADDRESS/hosts/ID. So path.Base gives either the address or the id, and the map above has the host under that
+		// key.
 		t.AddRow(e.Partition, hosts[path.Base(e.API)], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
 	}
 	for _, p := range q.Partitions {

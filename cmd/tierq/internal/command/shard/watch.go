@@ -58,7 +58,7 @@ func shardWatch(a *cli.App) *cobra.Command {
 	return c
 }
 
-// narrow restricts the watch to the queue or partition that name gives, as QUEUE or QUEUE/PARTITION.
+// narrow restricts the watch to the queue or partition that the argument names, as QUEUE or QUEUE/PARTITION.
 func (w *catchUpWatch) narrow(ctx context.Context, name string) error {
 	targets, err := targets(ctx, w.app, name, cli.PartitionFlag{})
 	var named bool
