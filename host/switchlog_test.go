@@ -76,7 +76,7 @@ func TestSalvageSkipsWhatAnAnchorCovers(t *testing.T) {
 	shard, err := st.Shard(7)
 	require.NoError(t, err)
 	setSwitchMark(t, shard, a.Encode())
-	_, marked, err := lifecycle.MarkedAnchor(shard)
+	_, marked, err := lifecycle.StoredAnchor(shard)
 	require.ErrorContains(t, err, "the state at index 0")
 	require.False(t, marked, "a mark without its state must not replace the log")
 	m, err := queue.Open(shard, queue.Options{})

@@ -96,7 +96,7 @@ func (i *Isolation) lift(key datadir.ReplicaKey, test func(storage.Standing) boo
 	if s := i.verdicts.Get(key); s == (storage.Standing{}) || !test(s) {
 		return false, nil
 	}
-	if err := i.verdicts.RemoveMark(key); err != nil {
+	if err := i.verdicts.RemoveStanding(key); err != nil {
 		return false, fmt.Errorf("remove the mark of shard %d: %w", key.Shard, err)
 	}
 	delete(i.unsaved, key)
@@ -127,7 +127,7 @@ func (i *Isolation) save() {
 
 func (i *Isolation) saveLocked() {
 	for key := range i.unsaved {
-		if err := i.verdicts.SaveMark(key); err == nil {
+		if err := i.verdicts.SaveStanding(key); err == nil {
 			delete(i.unsaved, key)
 		} else if i.warning.Due() {
 			i.Log.Error("a replica's mark is not written yet, and a restart may forget the verdict: check the disk",

@@ -265,7 +265,7 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	if err != nil || log.Log == nil {
 		return nil // If the shard does not open, the state machine reports that.
 	}
-	a, marked, err := MarkedAnchor(shard)
+	a, marked, err := StoredAnchor(shard)
 	if err != nil {
 		r.Log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
 			zap.Uint64("shard", key.Shard), zap.Error(err))
@@ -279,10 +279,10 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	return shard.ClearMark()
 }
 
-// MarkedAnchor returns the snapshot metadata that an unfinished swap has left in the store. The state of such a swap is
+// StoredAnchor returns the snapshot metadata that an unfinished swap has left in the store. The state of such a swap is
 // in the store, but its snapshot record may be missing from the Raft log. The second result is false if no swap is
 // unfinished, or if the metadata cannot be used.
-func MarkedAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
+func StoredAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
 	mark, found, err := shard.Mark()
 	if !found || err != nil {
 		return a, false, err

@@ -21,17 +21,17 @@ import (
 // The file names and size limits of the quarantine directory (host/FORMAT.md#quarantine).
 const (
 	quarantineDirName = "quarantine"
-	markFile          = "mark.json"
+	standingFile      = "mark.json"
 	evidenceFile      = "evidence.json"
 	markVersion       = 1
 
-	maxMarkBytes       = 4 << 10
+	maxStandingBytes   = 4 << 10
 	MaxEvidenceBytes   = 32 << 20
 	maxQuarantineBytes = 64 << 20
 )
 
-// storedMark is the content of a markFile. The order of the fields is part of the format.
-type storedMark struct {
+// storedStanding is the content of a standingFile. The order of the fields is part of the format.
+type storedStanding struct {
 	Version     int    `json:"version"`
 	Quarantined bool   `json:"quarantined"`
 	Heal        bool   `json:"heal"`
@@ -43,18 +43,18 @@ type storedMark struct {
 	Checksum    uint32 `json:"checksum"`
 }
 
-func (m storedMark) bytes() []byte {
+func (m storedStanding) bytes() []byte {
 	b, _ := json.Marshal(m) // numbers, booleans and strings always encode
 	return b
 }
 
-func (m storedMark) sum() uint32 {
+func (m storedStanding) sum() uint32 {
 	m.Checksum = 0
 	return crc32.Checksum(m.bytes(), crc32.MakeTable(crc32.Castagnoli))
 }
 
-func encodeMark(s Standing) []byte {
-	m := storedMark{
+func encodeStanding(s Standing) []byte {
+	m := storedStanding{
 		Version: markVersion, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed, Unproven: s.Unproven,
 		Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason,
 	}
@@ -62,8 +62,8 @@ func encodeMark(s Standing) []byte {
 	return append(m.bytes(), '\n')
 }
 
-func decodeMark(b []byte) (Standing, error) {
-	var m storedMark
+func decodeStanding(b []byte) (Standing, error) {
+	var m storedStanding
 	switch err := json.Unmarshal(b, &m); {
 	case err != nil:
 		return Standing{}, err
@@ -113,15 +113,15 @@ func (d *quarantineDir) replicas() (keys []datadir.ReplicaKey, err error) {
 	return keys, err
 }
 
-// mark returns the standing that is stored in a replica's markFile. If the file cannot be read, the replica counts as
+// standing returns the standing that is stored for a replica. If its file cannot be read, the replica counts as
 // quarantined.
-func (d *quarantineDir) mark(key datadir.ReplicaKey) (s Standing) {
-	b, err := readAtMost(filepath.Join(d.of(key), markFile), maxMarkBytes)
+func (d *quarantineDir) standing(key datadir.ReplicaKey) (s Standing) {
+	b, err := readAtMost(filepath.Join(d.of(key), standingFile), maxStandingBytes)
 	if isAbsent(err) {
 		return Standing{}
 	}
 	if err == nil {
-		s, err = decodeMark(b)
+		s, err = decodeStanding(b)
 	}
 	if err != nil {
 		return Standing{Quarantined: true, Reason: CleanReason("the replica's mark cannot be read: " + err.Error())}
@@ -129,18 +129,18 @@ func (d *quarantineDir) mark(key datadir.ReplicaKey) (s Standing) {
 	return s
 }
 
-// saveMark stores a standing, durably.
-func (d *quarantineDir) saveMark(key datadir.ReplicaKey, s Standing) error {
+// saveStanding stores a standing, durably.
+func (d *quarantineDir) saveStanding(key datadir.ReplicaKey, s Standing) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	err := d.writeLocked(key, markFile, encodeMark(s))
+	err := d.writeLocked(key, standingFile, encodeStanding(s))
 	if err == nil || !s.Quarantined {
 		return err
 	}
 	// The write has failed, perhaps on a full disk, where an empty file usually still fits. An empty file cannot be
 	// decoded, and so also keeps the replica quarantined after a restart.
-	if !d.mark(key).Quarantined {
-		_ = datadir.WriteSynced(filepath.Join(d.of(key), markFile), nil)
+	if !d.standing(key).Quarantined {
+		_ = datadir.WriteSynced(filepath.Join(d.of(key), standingFile), nil)
 		_ = datadir.SyncDirectory(d.of(key))
 	}
 	return err
@@ -206,7 +206,7 @@ func (d *quarantineDir) saveEvidence(key datadir.ReplicaKey, data []byte) error 
 		return err
 	}
 	list, written := d.evidenceOf(keys), time.Now()
-	total := int64(len(data) + (len(keys)+1)*maxMarkBytes)
+	total := int64(len(data) + (len(keys)+1)*maxStandingBytes)
 	for _, e := range list {
 		total += e.bytes
 		if next := e.written.Add(time.Millisecond); next.After(written) {

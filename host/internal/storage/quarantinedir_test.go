@@ -22,14 +22,14 @@ var goldenMarks = map[string]Standing{
 
 func TestStoredMarkBytes(t *testing.T) {
 	for text, want := range goldenMarks {
-		require.Equal(t, text, string(encodeMark(want)))
-		got, err := decodeMark([]byte(text))
+		require.Equal(t, text, string(encodeStanding(want)))
+		got, err := decodeStanding([]byte(text))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		for bit := range 8 * len(text) {
 			b := []byte(text)
 			b[bit/8] ^= 1 << (bit % 8)
-			if got, err := decodeMark(b); err == nil {
+			if got, err := decodeStanding(b); err == nil {
 				require.Equal(t, want, got, "bit %d changes the verdict", bit)
 			}
 		}
@@ -43,13 +43,13 @@ func FuzzStoredMark(f *testing.F) {
 	f.Add(bytes.Repeat([]byte("<"), 1000))
 	f.Add(bytes.Repeat([]byte("€\x1b\xff"), 1000))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s, err := decodeMark(b)
+		s, err := decodeStanding(b)
 		if err != nil {
 			s = Standing{Quarantined: true, Reason: CleanReason(string(b))}
 		}
 		require.True(t, utf8.ValidString(s.Reason) && !strings.ContainsAny(s.Reason, "\x1b\n"))
-		require.LessOrEqual(t, len(encodeMark(s)), maxMarkBytes)
-		again, err := decodeMark(encodeMark(s))
+		require.LessOrEqual(t, len(encodeStanding(s)), maxStandingBytes)
+		again, err := decodeStanding(encodeStanding(s))
 		require.NoError(t, err)
 		require.Equal(t, s, again)
 	})
@@ -57,22 +57,22 @@ func FuzzStoredMark(f *testing.F) {
 
 func TestUnreadableMarkQuarantines(t *testing.T) {
 	d, key := newQuarantineDir(t.TempDir()), datadir.ReplicaKey{Shard: 2, Replica: 1}
-	require.Zero(t, d.mark(key))
-	require.NoError(t, d.saveMark(key, Standing{Disputed: true, Serving: 1}))
-	for _, text := range []string{"", "{", "null", `{"version":2}`, strings.Repeat(" ", 2*maxMarkBytes)} {
-		require.NoError(t, os.WriteFile(filepath.Join(d.of(key), markFile), []byte(text), 0o600))
-		s := d.mark(key)
+	require.Zero(t, d.standing(key))
+	require.NoError(t, d.saveStanding(key, Standing{Disputed: true, Serving: 1}))
+	for _, text := range []string{"", "{", "null", `{"version":2}`, strings.Repeat(" ", 2*maxStandingBytes)} {
+		require.NoError(t, os.WriteFile(filepath.Join(d.of(key), standingFile), []byte(text), 0o600))
+		s := d.standing(key)
 		require.True(t, s.Quarantined && !s.Heal, "%.20q gives %+v", text, s)
 	}
 }
 
 func TestFailedMarkStillQuarantines(t *testing.T) {
 	d, key := newQuarantineDir(t.TempDir()), datadir.ReplicaKey{Shard: 2, Replica: 1}
-	require.NoError(t, os.MkdirAll(filepath.Join(d.of(key), markFile+".next", "in-the-way"), 0o700))
-	require.Error(t, d.saveMark(key, Standing{Disputed: true, Serving: 1}))
-	require.Zero(t, d.mark(key))
-	require.Error(t, d.saveMark(key, Standing{Quarantined: true}))
-	require.True(t, d.mark(key).Quarantined)
+	require.NoError(t, os.MkdirAll(filepath.Join(d.of(key), standingFile+".next", "in-the-way"), 0o700))
+	require.Error(t, d.saveStanding(key, Standing{Disputed: true, Serving: 1}))
+	require.Zero(t, d.standing(key))
+	require.Error(t, d.saveStanding(key, Standing{Quarantined: true}))
+	require.True(t, d.standing(key).Quarantined)
 }
 
 func TestOldestEvidenceGoesFirst(t *testing.T) {
@@ -81,7 +81,7 @@ func TestOldestEvidenceGoesFirst(t *testing.T) {
 	data := func(key datadir.ReplicaKey) []byte {
 		return bytes.Repeat([]byte{byte(key.Shard), byte(key.Replica)}, 50<<10)
 	}
-	require.NoError(t, d.saveMark(datadir.ReplicaKey{Shard: 9, Replica: 1}, Standing{Quarantined: true}))
+	require.NoError(t, d.saveStanding(datadir.ReplicaKey{Shard: 9, Replica: 1}, Standing{Quarantined: true}))
 	for _, key := range []datadir.ReplicaKey{
 		{Shard: 9, Replica: 1}, {Shard: 3, Replica: 9}, {Shard: 4, Replica: 1}, {Shard: 3, Replica: 10},
 	} {
@@ -94,5 +94,5 @@ func TestOldestEvidenceGoesFirst(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(want, got), "shard %d", shard)
 	}
-	require.True(t, d.mark(datadir.ReplicaKey{Shard: 9, Replica: 1}).Quarantined, "a mark never makes room")
+	require.True(t, d.standing(datadir.ReplicaKey{Shard: 9, Replica: 1}).Quarantined, "a mark never makes room")
 }

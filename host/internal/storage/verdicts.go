@@ -32,8 +32,8 @@ func newVerdicts(dataDir string) *Verdicts {
 func (v *Verdicts) load(log *zap.Logger) error {
 	keys, err := v.dir.replicas()
 	for _, key := range keys {
-		err = errors.Join(err, v.dir.remove(key, evidenceFile+".next"), v.dir.remove(key, markFile+".next"))
-		s := v.dir.mark(key)
+		err = errors.Join(err, v.dir.remove(key, evidenceFile+".next"), v.dir.remove(key, standingFile+".next"))
+		s := v.dir.standing(key)
 		v.Set(key, s)
 		if s.Quarantined {
 			LogQuarantine(log, key, s)
@@ -52,7 +52,7 @@ func (v *Verdicts) Get(key datadir.ReplicaKey) Standing {
 	return v.own[key]
 }
 
-// Set changes a replica's standing in memory. SaveMark or RemoveMark makes the change durable.
+// Set changes a replica's standing in memory. SaveStanding or RemoveStanding makes the change durable.
 func (v *Verdicts) Set(key datadir.ReplicaKey, s Standing) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -108,11 +108,15 @@ func (v *Verdicts) All() map[datadir.ReplicaKey]Standing {
 	return maps.Clone(v.own)
 }
 
-// SaveMark writes a replica's present standing to its file in the quarantine folder, durably.
-func (v *Verdicts) SaveMark(key datadir.ReplicaKey) error { return v.dir.saveMark(key, v.Get(key)) }
+// SaveStanding writes a replica's present standing to its file in the quarantine folder, durably.
+func (v *Verdicts) SaveStanding(key datadir.ReplicaKey) error {
+	return v.dir.saveStanding(key, v.Get(key))
+}
 
-// RemoveMark removes the file that stores a replica's standing, durably. The standing in memory stays.
-func (v *Verdicts) RemoveMark(key datadir.ReplicaKey) error { return v.dir.remove(key, markFile) }
+// RemoveStanding removes the file that stores a replica's standing, durably. The standing in memory stays.
+func (v *Verdicts) RemoveStanding(key datadir.ReplicaKey) error {
+	return v.dir.remove(key, standingFile)
+}
 
 // SaveEvidence replaces a replica's evidence, the file that describes how it differs from the other replicas. It
 // removes the oldest evidence of other replicas if the folder needs the room.
@@ -133,5 +137,5 @@ func (v *Verdicts) Stored() ([]datadir.ReplicaKey, error) { return v.dir.replica
 
 // ReadStanding returns the standing that a data directory has stored for a replica. It takes no lock.
 func ReadStanding(dataDir string, key datadir.ReplicaKey) Standing {
-	return newQuarantineDir(dataDir).mark(key)
+	return newQuarantineDir(dataDir).standing(key)
 }

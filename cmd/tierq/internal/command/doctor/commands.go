@@ -4,7 +4,7 @@
 // checks, adds its own checks of the hosts' /stats pages, and prints the findings. A run has these steps:
 //
 //  1. Check the hosts, their configurations and the tenants (hosts.go, config.go, tenants.go).
-//  2. If many queues are cold, take their findings from a host's periodic survey (cold.go).
+//  2. If many queues are cold, take their findings from a host's cached survey (cold.go).
 //  3. Check the queues, groups and replicas of each tenant (queues.go, replicas.go, loops.go).
 //  4. Check /stats of the hosts that --admin names (stats.go).
 //  5. Print the findings, as rows or grouped by cause (report.go).
