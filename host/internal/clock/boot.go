@@ -35,10 +35,12 @@ type clockStart struct {
 // suspects compares the wall clock of a machine that has just booted with the recorded time. A clock that is behind the
 // record is wrong. If the clock is far ahead, either it is wrong, or the machine was off for that long.
 //
-// A clock that is behind is refused, because the messages that it has stamped would look old after the correction.
-// While the clock is far ahead, a delayed publish is refused, because neither clock gives a safe due time. Counted from
-// the wall clock, the delay would be too long by the clock's error. Counted from the shard's clock, the delay would end
-// early.
+// The host refuses a clock that is behind. Messages stamped by such a clock would look too old once NTP has corrected
+// it.
+//
+// While the clock is far ahead, the host refuses delayed publishes, because it cannot compute a safe due time. If it
+// counted the delay from a wrong wall clock, the delay would be too long by the clock's error. If it counted from the
+// shard's clock, which stood still while the machine was off, the delay would end early.
 func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool) {
 	if s.recorded == 0 || boot >= clockSyncWait {
 		return false, false
@@ -48,11 +50,13 @@ func (s clockStart) suspects(wall int64, boot time.Duration) (behind, ahead bool
 
 // judgeAloneLocked decides whether to refuse or confirm the wall clock while no other host answers.
 //
-// A single server confirms its clock at once if the clock is at most rebootGap past the recorded time. Otherwise the
-// server waits until the clock is corrected, or the machine has been up for clockSyncWait. Delays and schedules are
-// therefore that much late after a long stop. A single server that knows of other hosts waits until clockSyncWait has
-// passed since its own start. It is still the catalog's only voter, but one of those hosts may answer with a clock to
-// compare.
+// A single server is a host that holds the whole catalog. It confirms its clock at once if the clock is at most
+// rebootGap past the recorded time. Otherwise it waits until the clock is corrected, or until the machine has been up
+// for clockSyncWait. After the machine has been off for long, delays and schedules can therefore be late by up to
+// clockSyncWait.
+//
+// If a single server knows of other hosts, it also waits until its process has run for clockSyncWait. One of those
+// hosts may answer in that time, and the server can then compare its clock with that host's.
 func (c *Clock) judgeAloneLocked(wall int64, now, step time.Duration) (refused, confirmed bool) {
 	single, jumped := c.single(), step.Abs() > wallStep
 	if c.confirmed {

@@ -180,9 +180,9 @@ func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
 
 // readLocked reads the wall clock, compares it with the other hosts' clocks, and decides which time the host uses.
 //
-// The other hosts' last reported times are advanced by boot time, so a jump of this host's clock shows at the first
-// reading. The time in another host's response is used only if the response took at most 400 ms, or if that host has
-// not responded before.
+// This host estimates another host's clock from the time that the other host last reported, plus the boot time that has
+// passed since. A jump of this host's wall clock does not change that estimate, so the next reading detects the jump.
+// The estimate ignores a response that took more than 400 ms, unless it is that host's first response.
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
 	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed
@@ -277,8 +277,8 @@ func (c *Clock) Reading() Reading {
 	}
 }
 
-// Accept makes the host use its wall clock as it is, on an operator's order. That lasts while the offset to the other
-// hosts stays the same, and this process runs.
+// Accept makes the host use its wall clock as it is, on an operator's order. The order holds until this process ends,
+// or until the offset between this host's clock and the other hosts' clocks changes.
 func (c *Clock) Accept() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

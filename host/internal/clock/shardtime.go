@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// clockSlew is the rate at which a shard's clock that is ahead falls back: the clock loses one second in every
-	// clockSlew seconds. Setting the clock back at once would postpone every stored delay and backoff by the whole
-	// difference.
+	// clockSlew says how much a shard's clock is slowed while it is ahead of the hosts' clocks. The shard's clock loses
+	// one second in every clockSlew seconds, until the hosts' clocks have caught up. Setting it back at once would
+	// postpone every stored delay and backoff by the whole difference.
 	clockSlew = 10
 	// usualLeadMs is how far a shard's clock may be ahead of a host's although all hosts agree.
 	usualLeadMs = 1000
@@ -67,14 +67,14 @@ type ShardTime struct {
 	Stamp queue.Stamp
 	// Wall is the time of day, with which a user's due time is compared.
 	Wall queue.Stamp
-	// Latest is the latest time that may be correct. New TTLs count from it, so a correction of the clock shortens
-	// none.
+	// Latest is the latest time that may be correct. The TTL of a new message counts from Latest, so the message does
+	// not expire early if the clock is later corrected forwards.
 	Latest queue.Stamp
 	// Suspect says that Wall may be far ahead, because the machine has just booted. A delay must not count from Wall
 	// then, or its message would wait for as long as the clock is wrong.
 	Suspect bool
-	// The caller sets OldLevel if the shard's format level is below queue.LevelKeep. An older host may then stamp
-	// commands, and such a host does not let a shard's clock that is ahead fall back.
+	// The caller sets OldLevel if the shard's format level is below queue.LevelKeep. A host that runs an older version
+	// may then stamp the shard's commands. Such a host does not slow the shard's clock while that clock is ahead.
 	OldLevel bool
 }
 
@@ -92,8 +92,9 @@ func (c *Clock) TimeOf(shard *ShardClock) (ShardTime, error) {
 	return shardTime(t, stamp), nil
 }
 
-// shardTime combines a host's time with a shard's clock. A host that has not yet compared its clock with another host's
-// does not advance the shard's clock, which could never be set back.
+// shardTime combines a host's time with a shard's clock. Until the host has compared its clock with another host's, it
+// does not move the shard's clock forward to its own time. Its own time may be far ahead, and a shard's clock can never
+// be set back.
 func shardTime(t hostTime, shard queue.Stamp) ShardTime {
 	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard), Suspect: t.suspect}
 	out.Wall = min(out.Stamp, t.latest)

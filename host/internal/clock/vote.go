@@ -64,9 +64,10 @@ func hasMajority(others []time.Duration) bool {
 // this host's wall clock. If any host has a time that a majority confirmed earlier, only such times count, and the wall
 // clocks are ignored.
 //
-// If no host has a confirmed time, the range covers all the wall clocks, and a wrong one does some harm. If the latest
-// clock was wrong, messages published during the tie live longer and show the wrong time. If the earliest clock was
-// wrong, its correction may end the delays and dedup windows that began during the tie.
+// If no host has a confirmed time, the range covers all the wall clocks, so a wrong clock does some harm. If the clock
+// that is furthest ahead is wrong, messages published during the dispute live longer and show the wrong time. If the
+// clock that is furthest behind is wrong, the delays and dedup windows that began during the dispute may end early when
+// that clock is corrected.
 func possibleTimes(others, confirmed []time.Duration) (earliest, latest time.Duration) {
 	if len(confirmed) == 0 {
 		return min(0, slices.Min(others)), max(0, slices.Max(others))

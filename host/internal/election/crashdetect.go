@@ -176,8 +176,9 @@ func (d *CrashDetector) noteCrash(hostID uint64) {
 
 // refusesAll reports whether both ports of a host refuse connections.
 //
-// A firewall that responds with resets makes a live host look crashed. A machine that vanishes refuses nothing. Its
-// loss is noticed after 1 s of silence, or after 500 ms if its connections broke.
+// A firewall that responds with TCP resets makes a live host look crashed. A machine that is switched off or
+// unreachable refuses nothing, so this check does not detect its loss. The other hosts notice such a loss after 1 s of
+// silence, or after 500 ms if their connections to the machine broke.
 func (d *CrashDetector) refusesAll(ctx context.Context, hostID uint64) bool {
 	raft, peer, ok := d.roster.Book().Addresses(hostID)
 	return ok && d.refuses(ctx, raft) && d.refuses(ctx, peer)

@@ -14,10 +14,10 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// firstElectionTries are the times after its start at which the chosen replica of a new shard campaigns. The other
-// replicas start at about the same time. If they are not ready, the vote requests are lost, and the election timeout
-// decides. If the replica itself has not applied the bootstrap entries yet, it ignores the first try, and the second
-// one counts.
+// firstElectionTries says when the replica that is to lead a new shard campaigns, counted from that replica's start.
+// There are two tries, because the replica ignores a try until it has applied the entries with the shard's initial
+// membership. The other replicas start at about the same time. If they are not running yet, the vote requests are lost,
+// and the shard elects its leader after an ordinary election timeout.
 var firstElectionTries = []time.Duration{50 * time.Millisecond, 150 * time.Millisecond}
 
 // firstLeader returns the replica that campaigns first in a new shard, which is the first in the list turns. The second
@@ -31,7 +31,8 @@ func firstLeader(turns []catalog.Replica) (first queue.ReplicaID, other queue.Re
 
 // FirstElection starts the first election of each new shard, so that a new queue need not wait for an election timeout.
 //
-// The first live host in the shard's order of leaders campaigns (host/catalog/turn.go).
+// The catalog gives each shard an order in which its replicas are to lead (host/catalog/turn.go). The first replica in
+// that order whose host is up campaigns.
 type FirstElection struct {
 	*env.Env
 	engine  *engine.Engine
@@ -44,10 +45,12 @@ func NewFirstElection(e *env.Env, o Options) *FirstElection {
 	return &FirstElection{Env: e, engine: o.Engine, roster: o.Roster, tracker: o.Tracker}
 }
 
-// Begin is called after the first start of a replica. It tells the tracker to expect the other full replicas, and
-// campaigns if this replica is the one to lead. Raft ignores the campaign if the shard has already had an election. The
-// argument byTurn is false on a host whose idle shards go cold. Begin does not campaign then, because package coldstart
-// lets the replica campaign that a call has woken.
+// Begin is called after the first start of a replica. It tells the tracker to expect reports from the other full
+// replicas, and campaigns if this replica is the one to lead. Raft ignores the campaign if the shard has already had an
+// election.
+//
+// If byTurn is false, Begin does not campaign. The caller passes false on a host whose idle shards go cold. On such a
+// host, package coldstart starts the campaign, at the replica that it has started for a call.
 func (f *FirstElection) Begin(p catalog.Placement, run *engine.Replica, byTurn bool) {
 	if p.QueueID == 0 || run.Witness {
 		return

@@ -8,9 +8,10 @@ import (
 	"github.com/tierq/tierq/host/internal/engine"
 )
 
-// In a shard of full replicas, the followers that no quorum needs get their entries a little later. Such a follower
-// cannot win the election after a leader's crash, because its log is shorter. If it campaigns first, the replica that
-// refuses its vote campaigns at once, and does not wait for its own turn or timeout.
+// In a shard of full replicas, the leader sends new entries at once only to as many followers as a quorum needs. The
+// other followers get them a little later. After the leader's crash, such a follower may have a shorter log, and then
+// cannot win the election. If it campaigns first, a replica with a longer log refuses to vote for it. The code in this
+// file makes that replica campaign at once, without waiting for its turn or its election timeout.
 
 // voteRequests remembers the latest term in which a replica was asked for a vote or a pre-vote. Safe for concurrent
 // use.
@@ -37,9 +38,9 @@ func (v *voteRequests) received(m *raftpb.Message, index, term uint64) {
 	}
 }
 
-// refused reports whether the replica has sent a rejection because the candidate's log is shorter. Dragonboat does not
-// answer a request of a later term while it hears its leader, so a rejection shows that both replicas have lost that
-// leader.
+// refused reports whether m, a rejection that this replica sends, goes to a candidate whose log is shorter. Such a
+// rejection shows that both the candidate and this replica have lost the leader: as long as a replica hears its leader,
+// dragonboat does not answer vote requests of a later term.
 func (v *voteRequests) refused(m *raftpb.Message) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -75,8 +75,8 @@ func (t *LeaderTransfer) Transfer(ctx context.Context, shard uint64, to queue.Re
 	}
 }
 
-// Drain transfers the leadership of all shards that this host leads, so that a stop does not interrupt them. It ends
-// with ctx, and returns how many shards this host still leads.
+// Drain transfers the leadership of all shards that this host leads, so that they stay available when this host stops.
+// It gives up when ctx ends. It returns the number of shards whose leadership it could not transfer.
 func (t *LeaderTransfer) Drain(ctx context.Context) (led int) {
 	var failed atomic.Int64
 	var tasks sync.WaitGroup
@@ -142,7 +142,7 @@ func (t *LeaderTransfer) PauseAndTransfer(
 // awaitApplied waits until this host has applied a shard's whole log. It then gives the followers two heartbeats to
 // learn the commit index and apply the entries.
 //
-// All followers then have every entry, even a follower that no quorum needs, to which package flow sends entries late.
+// The wait also covers the followers that the quorum does not need, to which package flow sends entries with a delay.
 func (t *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -198,7 +198,8 @@ func (t *LeaderTransfer) TakeFromUnreachable() {
 func (t *LeaderTransfer) canTakeLead(run *engine.Replica, leaderHost uint64) bool {
 	p, _ := t.roster.Placement(run.Shard)
 	r, _ := p.Replica(run.ID)
-	// There is no report if either replica has started since the link was cut.
+	// The leader's host may not have reported on this shard, if the leader or this replica has started since the link
+	// between their hosts was cut. report.LastIndex is then 0, so this replica counts as up to date.
 	report, _ := t.peers.Reported(leaderHost, run.Shard)
 	return r.Birth != catalog.BirthWitness && r.Votes() && t.standings.Stays(run.Shard, run.ID) &&
 		!t.standings.Withholds(run.Shard, run.ID) && t.engine.Durable(run.Shard)+moves.MaxLag >= report.LastIndex

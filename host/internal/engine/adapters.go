@@ -62,7 +62,8 @@ func (e *Engine) Term(shard, replica, index uint64) (term uint64, err error) {
 // them for a follower that lags.
 func (e *Engine) Entries(shard, replica, first, last, maxBytes uint64) (entries []raftpb.Entry, err error) {
 	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
-		// The log may lack the entry at first, because a shard's only voter commits an entry before it is saved.
+		// The entry with the index first may not be saved yet, because a shard's only voter commits an entry before it
+		// saves the entry.
 		if _, saved := r.GetRange(); saved >= first {
 			entries, err = r.Entries(first, min(last, saved)+1, maxBytes)
 			return err

@@ -40,7 +40,8 @@ func (e *Engine) AdmitEntries(run *Replica, m *raftpb.Message) bool {
 	return e.backlogs.Admit(&run.backlog, m, run.applied.Load, committed)
 }
 
-// BeginTerm tells the memory budget of a replica's new term, whose leader may replace the uncommitted entries.
+// BeginTerm tells the followers' memory budget (see AdmitEntries) that a replica has entered a new term. The budget
+// needs to know, because the new leader may replace uncommitted entries for which memory is reserved.
 func (e *Engine) BeginTerm(run *Replica, term uint64) { e.backlogs.BeginTerm(&run.backlog, term) }
 
 // ReplicationBytes returns the memory that AdmitEntries has reserved for all followers.

@@ -62,7 +62,7 @@ type Engine struct {
 	// CatalogApplied is notified when the catalog's replica has applied a change, and when a replica has started.
 	CatalogApplied task.Signal
 
-	// The owner sets Clock and OnUse before Open.
+	// The caller of New must set Clock and OnUse before it calls Open.
 	Clock *clock.Clock
 	OnUse func(*Replica) // wakes a sleeping replica before it is given work
 

@@ -32,10 +32,12 @@ func readFlagFile(path string) ([]byte, error) {
 	return data, nil
 }
 
-// CheckFlagFiles repairs the two small files in which dragonboat records the machine and the host that own its
-// directory. A crash during the first start can leave them damaged for good, because dragonboat writes them in place,
-// and only if they are missing. The argument unused says that the host has never had a replica: there are no data that
-// the files could protect then, so a damaged file is removed. For any other host, a damaged file is an error.
+// CheckFlagFiles checks the two small files in which dragonboat records the machine and the host that own its
+// directory. Dragonboat writes these files in place, so a crash during the first start can damage them. It never
+// rewrites a file that exists, so the damage would stay.
+//
+// The argument unused says that the host has never had a replica. The files then protect no data, so CheckFlagFiles
+// removes a damaged one, and dragonboat creates it again. On any other host, a damaged file is an error.
 func (e *Engine) CheckFlagFiles(unused bool) error {
 	for _, name := range []string{statusFile, engineIDFile} {
 		path := filepath.Join(e.DataDir, datadir.RaftDir, name)

@@ -7,18 +7,19 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// idleness records when a running replica was last needed, as the host's uptime.
+// idleness records when a running replica was last needed. Its times are durations since the host's start.
 type idleness struct {
 	applied atomic.Int64 // when the replica started, or last applied an entry
-	// touched is when a call or a message last needed the replica. It holds the constant stopping once the replica goes
-	// cold.
+	// touched is when a call or a message last needed the replica. BeginStop sets it to stopping (-1) when the replica
+	// is about to go cold.
 	touched atomic.Int64
 	rest    atomic.Uint32
 }
 
 const (
 	stopping = -1
-	// touchGrain is the precision of idleness.touched. It saves a busy replica most writes of that field.
+	// touchGrain is the least time between two updates of idleness.touched. Most calls on a busy replica therefore only
+	// read that field.
 	touchGrain = 10 * time.Millisecond
 )
 
@@ -50,8 +51,8 @@ func (r *Replica) BeginStop(touched time.Duration) bool {
 // Stopping reports whether BeginStop has succeeded.
 func (r *Replica) Stopping() bool { return r.idle.touched.Load() == stopping }
 
-// Rest returns whether the replica is busy, is willing to go cold, or wants to. This host reports that to the other
-// hosts.
+// Rest says whether the replica is busy, is idle, or has been idle for long enough to go cold. This host reports that
+// to the other hosts.
 func (r *Replica) Rest() peer.Rest { return peer.Rest(r.idle.rest.Load()) }
 
 // SetRest sets the result of Rest.

@@ -15,17 +15,18 @@ import (
 	"github.com/tierq/tierq/host/internal/flow"
 )
 
-// In one pass of its step worker, dragonboat reads log entries for all its replicas, and keeps them in memory until the
-// pass ends. Most of their bodies are never used. Each kind of read gets its own size limit here, so that bodilessLog
-// can tell a read's purpose from its limit.
+// A step worker is a goroutine of dragonboat that runs Raft for many replicas, one after the other. In one pass over
+// those replicas, it reads log entries, and keeps them in memory until the pass ends. Most of their bodies are never
+// used. Each kind of read gets its own size limit here, so that bodilessLog can tell a read's purpose from its limit.
 const (
 	// offerBytes is the size limit when the leader reads entries to send to a follower that lags. A single larger entry
 	// is still read.
 	offerBytes = applyBytes + 1
 	// applyBytes is the limit of a read for the state machine.
 	applyBytes = 4 << 20
-	// termBytes is the limit of a read that needs only an entry's term. A replica that has just started has no entry in
-	// memory, so each of its votes and log lines would otherwise read a whole record, while all other shards wait.
+	// termBytes is the limit of a read that needs only an entry's term. bodilessLog answers such a read without loading
+	// the entry. A replica that has just started has no entry in memory, and dragonboat looks a term up for each vote
+	// and for each line that it logs. Loading a whole record from disk each time would delay all other shards.
 	termBytes = 0
 
 	// Once a pass has read passOfferBytes for followers, each further such read is limited to shortOfferBytes. A long
@@ -98,8 +99,9 @@ func (l *bodilessLog) readOffer(into []raftpb.Entry, size, shard, replica, low, 
 	return entries, size, nil
 }
 
-// dropBodies calls the function drop for each entry up to an index that has a body. A change of membership keeps its
-// body, which is copied, because the original slice would keep its whole log record in memory.
+// dropBodies calls drop for each entry that has a body and whose index is at most upTo. A change of membership is the
+// exception: it keeps its body. dropBodies copies that body, because the original slice would keep the whole log record
+// in memory.
 func dropBodies(entries []raftpb.Entry, upTo uint64, drop func(*raftpb.Entry)) {
 	for i := 0; i < len(entries) && entries[i].Index <= upTo; i++ {
 		if e := &entries[i]; e.IsConfigChange() {

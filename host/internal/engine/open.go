@@ -150,8 +150,9 @@ func BindError(what, address string, err error) error {
 		address, err)
 }
 
-// AwaitTasks waits until the host's stopped task group has ended. A task may be stuck in the start of a replica whose
-// state does not open, so AwaitTasks keeps stopping the running replicas meanwhile.
+// AwaitTasks waits until all of the host's tasks have returned. The caller must have stopped the task group. A task
+// that starts a replica may hang if the replica's state does not open. To release such a task, AwaitTasks stops all
+// running replicas again and again while it waits.
 func (e *Engine) AwaitTasks() {
 	done := make(chan struct{})
 	go func() {
@@ -167,7 +168,7 @@ func (e *Engine) AwaitTasks() {
 		case <-ticker.C:
 		}
 		e.replicas.Range(func(shard, v any) bool {
-			// A replica that the engine does not have yet is stopped at the next tick.
+			// This fails if dragonboat has not started the replica yet. The loop then tries again in 50 ms.
 			_ = e.nodeHost.StopReplica(shard.(uint64), uint64(v.(*Replica).ID))
 			return true
 		})

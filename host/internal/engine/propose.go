@@ -61,7 +61,7 @@ func (e *Engine) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration) (
 //   - a result, which may be a refusal, if it was applied on this host;
 //   - a *code.Error with EffectNone if it will never take effect;
 //   - a *code.Error with EffectMaybe if that cannot be told: the time ran out, ctx ended, the replica stopped, or
-//     the entry was skipped because an install had covered it.
+//     the entry was skipped because the replica installed a state that already contained it.
 //
 // It returns within a second of the proposal's deadline, and at once when ctx ends or the host stalls.
 func (p *Pending) Wait(ctx context.Context) (queue.Result, error) {

@@ -23,10 +23,12 @@ func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 	return reflect.ValueOf(user).Elem().FieldByName("node").Elem()
 }
 
-// readSlots are the two buffers in which dragonboat queues a replica's read requests. Dragonboat never clears a slot. A
-// finished request goes back to a pool, and is then reused by another replica. The old slot still points to the
-// request, and the request may point to that other replica for good. So each stopped replica would keep later replicas
-// in memory, at 250 KB each, unless its slots are cleared.
+// readSlots are the two buffers in which dragonboat queues a replica's read requests. The host must clear them when the
+// replica stops, or they leak memory.
+//
+// Dragonboat never clears a slot, so the slot still points to its request after the request has finished. The request
+// goes back to a pool, and another replica reuses it. From then on, the request may point to that other replica. The
+// slots of one stopped replica could thus keep other stopped replicas in memory, at 250 KB each.
 type readSlots [2][]*dragonboat.RequestState
 
 // readSlotsOf finds the slots of a running replica. They are empty if the replica has stopped.
@@ -89,8 +91,9 @@ func requestClock(nh *dragonboat.NodeHost, shard uint64) uint64 {
 	return atomic.LoadUint64((*uint64)(tick.Addr().UnsafePointer()))
 }
 
-// setRequestClock gives a replica that has just started the engine's present tick. The replica would otherwise count
-// from 0 until its first tick, jump to the engine's count, and fail all its pending requests as timed out.
+// setRequestClock tells a replica that has just started the engine's present tick count, from which the replica
+// computes the deadlines of its requests. Without this call, the replica would compute them from 0 until its first
+// tick. At that tick its count would jump to the engine's, and all its pending requests would time out.
 func (e *Engine) setRequestClock(run *Replica) {
 	// The highest tick of several running replicas is used, because a replica's clock stands still while it installs a
 	// snapshot.

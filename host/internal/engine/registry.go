@@ -10,10 +10,10 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// A target is how the engine names a host, in memberships, bootstrap records and the source field of every
-// message, for ever. When any node registry is in use the engine accepts nothing but UUIDs there, and
-// compares them as strings, so a host id is written as one: RFC 9562 version 8 (free form), "tierq\0", and
-// the 64 bits of the id around the version and variant digits.
+// targetPrefix begins every target. A target is the string by which dragonboat names a host in memberships, in
+// bootstrap records, and as the sender of a message. With a node registry, dragonboat accepts only UUIDs as targets,
+// and compares them as strings. So a host id is written as a UUID of version 8 (free form) of RFC 9562. It consists of
+// the bytes "tierq\0", and the 64 bits of the id (H below) around the version and variant digits.
 //
 //	74696572-7100-800H-8HHH-HHHHHHHHHHHH
 //	  t i e r  q      ^ the highest four bits
@@ -83,7 +83,7 @@ var (
 //
 // # What NodeHostConfig must hold
 //
-//	NodeHostID:                 host.Target(ownHostID), from the first start on. The engine puts it into every
+//	NodeHostID:                 Target(ownHostID), from the first start on. The engine puts it into every
 //	                            message as the source, and records it in NODEHOST.ID: another one is refused later.
 //	                            (Its comment says that it is used in gossip mode only; it is used always.)
 //	Expert.NodeRegistryFactory: registry.Factory()
@@ -159,8 +159,8 @@ func (r *Registry) Address(hostID uint64) (raftAddress string, ok bool) {
 	return address, ok
 }
 
-// HostOf returns the host of a replica. The engine has reported the replicas of all shards that run, or ran, on this
-// host.
+// HostOf returns the host of a replica. The Registry knows only the replicas that the engine has passed to Add. Those
+// belong to the shards that run, or ran, on this host.
 func (r *Registry) HostOf(shardID, replicaID uint64) (hostID uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -267,8 +267,8 @@ func (r *Registry) Factory() config.NodeRegistryFactory { return registryFactory
 // registryFactory implements config.NodeRegistryFactory.
 type registryFactory struct{ registry *Registry }
 
-// Create is called by NewNodeHost. It fails if NodeHostID was not set to the target of a host: messages would
-// go out with a source that no other host can resolve.
+// Create is called by NewNodeHost. It fails unless NodeHostID is a result of Target. Dragonboat writes NodeHostID into
+// each message as the sender, and the other hosts could not map any other value to a host id.
 func (f registryFactory) Create(nodeHostID string, _ uint64, _ config.TargetValidator) (raftio.INodeRegistry, error) {
 	if _, err := ParseTarget(nodeHostID); err != nil {
 		return nil, fmt.Errorf("NodeHostConfig.NodeHostID must be host.Target(id): %w", err)

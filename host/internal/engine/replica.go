@@ -81,8 +81,8 @@ func (r *Replica) SetStarved(starved bool) { r.starved.Store(starved) }
 // State returns the state of a queue's full replica, from the time that the engine opens it until CloseState.
 func (r *Replica) State() (queue.Reader, bool) { return r.state.get() }
 
-// WithState calls f with the replica's state, unless CloseState was called. The host makes its callbacks about a
-// replica through WithState, so none of them follows the callback for the replica's stop.
+// WithState calls f with the replica's state, unless CloseState was called. The host runs its callbacks about a replica
+// inside WithState. That ensures that no such callback runs after the one that announces that the replica has stopped.
 func (r *Replica) WithState(f func(queue.Reader)) { r.state.call(f) }
 
 // CloseState waits for the calls of WithState, and makes later ones do nothing. It reports whether the state was open.
@@ -116,8 +116,8 @@ func (r *Replica) OnSaved(index, term uint64) {
 	r.lastMu.Unlock()
 }
 
-// NextSave lets a leader wait for its own disk. It returns nil if the entry that the replica has appended at an index
-// in a term is saved. Otherwise it returns a channel that the next save closes.
+// NextSave lets a leader wait until its own disk has the entry with the given index and term. It returns nil if there
+// is nothing to wait for. Otherwise it returns a channel that is closed when the replica next saves entries.
 func (r *Replica) NextSave(index, term uint64) <-chan struct{} {
 	r.lastMu.Lock()
 	defer r.lastMu.Unlock()
@@ -130,7 +130,8 @@ func (r *Replica) NextSave(index, term uint64) <-chan struct{} {
 	return r.onSave
 }
 
-// liveState holds the state machine of a full replica, and keeps the host's callbacks from running after its stop.
+// liveState holds the state machine of a full replica, and keeps the host's callbacks from running after the replica
+// has stopped.
 type liveState struct {
 	mu      sync.RWMutex // held for reading by callbacks
 	stopped bool

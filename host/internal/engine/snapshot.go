@@ -12,9 +12,11 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// SnapshotWithoutCompaction saves a snapshot record for a shard, and keeps the whole log. It ignores errors, because
-// its caller only wants to shorten a scan of the log. The caller must have called Engine.Enter, so that the engine
-// stays open.
+// SnapshotWithoutCompaction saves a snapshot record for a shard, and keeps the whole log. A snapshot record is an item
+// in the Raft log that gives the index, term and membership of a snapshot.
+//
+// Errors are ignored, because the record is only an optimization: it shortens the caller's later scan of the log. The
+// caller must have called Engine.Enter, so that the engine stays open.
 func (e *Engine) SnapshotWithoutCompaction(ctx context.Context, shard uint64) {
 	ctx, cancel := context.WithTimeout(ctx, e.RoundTimeout(moves.AttemptTimeout))
 	defer cancel()

@@ -59,8 +59,8 @@ func (e *Engine) remove(run *Replica) {
 	e.changeCount(run.Shard, -1)
 }
 
-// Interrupt tells the engine to stop a shard's replica, which unblocks a state machine that waits for its stop. Unlike
-// Stop, it may run beside a Start of the same shard. The caller must still call Stop.
+// Interrupt tells the engine to stop a shard's replica. That releases a state machine which blocks until its replica is
+// stopped. Unlike Stop, Interrupt may run concurrently with a Start of the same shard. The caller must still call Stop.
 func (e *Engine) Interrupt(shard uint64) {
 	if id, ok := e.SelfReplica(shard); ok {
 		if err := e.nodeHost.StopReplica(shard, uint64(id)); err != nil {

@@ -24,8 +24,8 @@ const (
 	// full host and on a witness host.
 	FullReserveBytes    = 128 << 20
 	witnessReserveBytes = 16 << 20
-	// On a disk with roomyBytes free, the reserve is created only after reserveDelay, because a short-lived host needs
-	// none.
+	// If the disk has at least roomyBytes free, the host creates the reserve only after it has run for reserveDelay. A
+	// host that runs only briefly on such a disk needs no reserve.
 	roomyBytes   = 4 << 30
 	reserveDelay = time.Minute
 )

@@ -40,9 +40,10 @@ type Lineage struct {
 	Gate *lineage.StartGate
 }
 
-// Answered handles another host's answer, which says how far that host has seen this host's Raft log get. It first
-// checks whether the log is behind that position. Only then does it let that host's Raft messages through l.Gate, so
-// that none of them reaches an outdated directory.
+// Answered handles another host's answer. The argument seen is the latest position of this host's Raft log that the
+// other host knows of. Answered first checks whether the log is behind that position, which would mean that the data
+// directory is outdated. Only then does it let the other host's Raft messages through l.Gate, so that no replica acts
+// on them with outdated data.
 func (l *Lineage) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
 	l.Compare(hostID, seen)
 	l.Gate.Compared(hostID, asked)

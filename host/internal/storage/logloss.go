@@ -104,9 +104,9 @@ func (s *Storage) checkLog() error {
 	}
 }
 
-// suspectLog stops a host whose running log has met damage, unless dragonboat panics at that damage first. It leaves a
-// file that makes the next start verify the whole log. The error is not HOST_REFUSED, so a supervisor starts the host
-// again.
+// suspectLog stops the host after the Raft log has found damage while the host runs. Dragonboat may panic at the same
+// damage first. suspectLog leaves a file that makes the next start verify the whole log. The host ends with an error
+// other than HOST_REFUSED, so that a supervisor such as systemd starts it again.
 func (s *Storage) suspectLog(damage error) {
 	s.suspectOnce.Do(func() {
 		err := datadir.ReplaceFile(filepath.Join(s.DataDir, datadir.SuspectFile), nil)
@@ -118,9 +118,10 @@ func (s *Storage) suspectLog(damage error) {
 // giveUpLog records all replicas as lost, and moves the log aside. The losses are durable first, so that after a crash
 // at any step no replica starts with an empty log.
 //
-// A replica whose first start is not recorded gets a new nonce, the random number with which it asks the catalog to
-// allow that start. The journal may be an older copy that does not show the start, and the catalog would allow it again
-// for the same nonce.
+// Each replica whose first start is not in the journal gets a new nonce. The nonce is a random number with which the
+// host asks the catalog to allow the replica's first start, and the catalog allows a repeat only for the same nonce.
+// The journal may be an older copy, so the replica may in fact have run and voted. With its old nonce, it could then
+// start again on an empty log.
 func (r *logRecovery) giveUpLog(cause error) error {
 	used := len(r.Journal.Begun()) > 0
 	if err := r.mayGiveUpLog(cause, used); err != nil {
@@ -182,8 +183,9 @@ func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
 	return nil
 }
 
-// mayGiveUpStore refuses a start without a store while a partition needs this host's replica, because the folder may
-// only be moved or not mounted. In a fleet, an operator can overrule that by moving the log away too.
+// mayGiveUpStore returns an error if the store is missing and a partition cannot go on without this host's replica. The
+// store may still be intact: someone may have moved its folder, or its disk may not be mounted. If the fleet has other
+// hosts, an operator can make the host start anyway, by moving the Raft log away too.
 func (s *Storage) mayGiveUpStore(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -22,7 +22,7 @@ type Options struct {
 	Listed []catalog.Host
 	// Status is told if the directory must not be used.
 	Status *fleetview.Status
-	// OnRaftAddress is told each Raft address of a host that comes into use.
+	// OnRaftAddress is called with a host's Raft address whenever this host begins to use that address.
 	OnRaftAddress func(hostID uint64, address string)
 	OnCatalog     func(*catalog.View)
 
@@ -92,9 +92,9 @@ func (s *Storage) Open(guard repairGuard) (err error) {
 	if s.crash, panicked, err = datadir.OpenCrashFile(dir, s.Log); err != nil {
 		return err
 	}
-	// If the last process panicked during a replica's start, the journal counts a failed start, and after too many the
-	// replica is no longer started. A panic from a disk error is not counted, because a disk that fails for a while
-	// must not cost a replica for good.
+	// If the last process panicked while it was starting a replica, the journal counts a failed start for that replica.
+	// After too many failed starts, the host no longer starts the replica. A panic from a disk error is not counted,
+	// because the disk may recover, and the replica should then run again.
 	if s.Journal, err = datadir.OpenJournal(dir, panicked && !s.crash.DiskFailed); err != nil {
 		return err
 	}

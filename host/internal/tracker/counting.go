@@ -16,8 +16,8 @@ import (
 // needsReports reports whether the followers of a shard must report their durable index. That is so if the shard has a
 // witness, or began with one replica.
 //
-// A shard that began with one replica needs the reports because its quorum may hold only one copy. It keeps them after
-// it has grown, because a running replica never stops reporting.
+// In a shard that began with one replica, a commit may prove only one copy, so the leader needs the reports. The
+// followers still report after the shard has got more replicas, because a running replica never stops reporting.
 func needsReports(p catalog.Placement) bool {
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, isPlacedWitness)
 }
@@ -35,7 +35,7 @@ func (t *Tracker) countsByReports(p catalog.Placement) bool {
 		return ok
 	}
 	return p.BornSingle() || slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
-		// The witness that a shard was created with is its third replica.
+		// A witness with an id up to 3 is one of the shard's initial replicas, so it has been a member from the start.
 		return isPlacedWitness(r) && (r.Member || r.ID <= 3 || met(r.ID))
 	}) || met(queue.ReplicaID(len(p.Replicas)+1))
 }

@@ -118,7 +118,7 @@ func (t *Tracker) attachPiggyback(m *raftpb.Message) {
 
 // readsPiggyback reports whether a leader has shown that it reads this replica's piggybacked reports.
 //
-// The follower may then batch its reports by the peer API for 20 ms.
+// If so, the follower may delay the reports that it sends by the peer API for 20 ms, to send several together.
 func readsPiggyback(run *engine.Replica, leader queue.ReplicaID) bool {
 	return reporting.Of(run).piggybackLeader.Load() == uint64(leader)
 }

@@ -24,8 +24,8 @@ type reportState struct {
 	piggybackLeader atomic.Uint64
 }
 
-// ReportOwn tells the leader's host what this host's full replica has on disk. It does not block, because the
-// goroutines of the log and of the apply call it.
+// ReportOwn tells the leader's host what this host's full replica has on disk. It must not block, because it is called
+// by the goroutines that write the Raft log and that apply entries.
 func (t *Tracker) ReportOwn(run *engine.Replica) {
 	if !ReportsCopies(run) {
 		return
@@ -45,7 +45,7 @@ func (t *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
 	}
 }
 
-// ReportsFor returns the reports of this host's replicas in the shards that another host leads.
+// ReportsFor returns a report for each of this host's reporting replicas whose leader is on the given host.
 func (t *Tracker) ReportsFor(hostID uint64) []peer.CopyReport {
 	var out []peer.CopyReport
 	for run := range t.engine.Replicas() {

@@ -54,7 +54,7 @@ type Tracker struct {
 	slow map[uint64]bool
 }
 
-// firstReportWait is how long the followers of a new shard count as able to get an entry before their first report.
+// firstReportWait is how long the leader of a new shard treats the followers that have not reported yet as in sync.
 const firstReportWait = time.Second
 
 // shardProgress is what the Tracker knows of one shard.
@@ -165,9 +165,12 @@ func (t *Tracker) onPiggyback(r peer.CopyReport, term, leaderApplied uint64) {
 	}
 }
 
-// updateLocked records a report, and decides whether the follower is in sync again. Reports come both by the peer API
-// and piggybacked on Raft messages, and may overtake each other. So a report never lowers what a report of the same or
-// a later term has said. The exception is term 0, which says that the follower's log does not count.
+// updateLocked records a follower's report, and decides whether the follower is in sync again.
+//
+// Reports come both by the peer API and piggybacked on Raft messages, so an old report may arrive after a newer one. If
+// r's term is not later than the stored report's, updateLocked therefore keeps the newer position of the log and the
+// higher applied index. A report with term 0 always replaces the stored one. The follower sends term 0 to say that the
+// entries in its log must not count as copies, for example while it receives a snapshot.
 func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
 	if was := f.report; r.Term != 0 && r.Term <= was.Term {
 		if r.Term < was.Term || r.Durable < was.Durable {
@@ -175,17 +178,19 @@ func (f *follower) updateLocked(r peer.CopyReport, term, leaderApplied uint64) {
 		}
 		r.Applied = max(r.Applied, was.Applied)
 	}
-	// Only a longer log counts as progress. A replica that accepts no entries still responds, and would otherwise stay
-	// in sync, so that the leader would keep holding entries back from the witness.
+	// A report from a follower that is in sync counts as progress only if the follower's log has grown or ends in
+	// another term. A follower that accepts no entries still sends reports. If those counted, it would stay in sync,
+	// and the leader would keep holding entries back from the witness.
 	now := time.Now()
 	if !f.inSync || r.Term != f.report.Term || r.Durable > f.report.Durable {
 		f.at = now
 	}
 	f.report = r
 	if !f.inSync {
-		// The follower is in sync again once it has applied the index f.rejoin. If it took long to get there, it still
-		// lacks all that was written meanwhile. Counting it as in sync would hold entries back from the witness, and so
-		// delay every commit, until it had those too. It gets a new index to reach instead.
+		// The follower is in sync again once it has applied the index f.rejoin. But a follower that took longer than
+		// CopyTimeout to get there may lack many entries that were written meanwhile. If it counted as in sync, the
+		// leader would send the witness nothing until the follower had those entries too, and every commit would wait.
+		// So such a follower must first reach the leader's present applied index.
 		slow := r.Applied >= f.rejoin && now.Sub(f.askedAt) > CopyTimeout && !covers(r, term, leaderApplied)
 		if f.rejoin == 0 || slow {
 			f.rejoin, f.askedAt = max(leaderApplied, 1), now
@@ -205,7 +210,7 @@ func (t *Tracker) OnDisconnect(hostID uint64) {
 		for _, st := range s.replicas {
 			if st.host == hostID {
 				if st.connected && time.Now().Before(s.expectedUntil) {
-					s.expected-- // The replica is known to be away.
+					s.expected-- // Publishes need not wait for this follower any longer.
 				}
 				st.inSync, st.connected, st.rejoin = false, false, 0
 				st.report = peer.CopyReport{} // The host may come back with another disk.
@@ -282,10 +287,11 @@ func covers(r peer.CopyReport, term, index uint64) bool {
 	return r.Term == term && r.Durable >= index || r.Applied >= index
 }
 
-// count returns how many followers have an entry on disk, and how many may still get it because they are in sync. By
-// default, quarantined followers are left out, and in a shard's first second the followers that have not reported yet
-// count as able to get the entry. If the argument synced is true, neither of these rules applies. The channel is closed
-// at the next report.
+// count returns how many followers have the entry at index on disk (have), and how many lack it but are in sync (may).
+// The returned channel is closed at the next report.
+//
+// If synced is false, count leaves quarantined followers out. It also includes in may the followers whose first report
+// is still expected (see Expect). If synced is true, it does neither.
 func (t *Tracker) count(shard, term, index uint64, synced bool) (have, may int, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -316,8 +322,8 @@ func (s *shardProgress) countLocked(
 	return have, may
 }
 
-// expire marks the followers as out of sync that lack an awaited index, and have made no progress for CopyTimeout. The
-// argument since is when the wait began.
+// expire marks a follower as out of sync if it lacks the entry at index and has made no progress for CopyTimeout. The
+// argument since is when the caller began to wait for that entry. Time before that does not count.
 func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -359,8 +365,11 @@ func (t *Tracker) IsInSync(shard, replica uint64) bool {
 	return ok && s.replicas[replica] != nil && s.replicas[replica].connected && s.replicas[replica].inSync
 }
 
-// FollowersNeeded returns how many full followers must get an entry at once for a quorum, so that the others may get it
-// later. It returns 0, meaning all, unless the shard is a queue's, has only full voters, and has no suspect replica.
+// FollowersNeeded returns how many followers the leader needs for a quorum. The leader sends a new entry to that many
+// followers at once, and may send it to the others later.
+//
+// The result 0 means that all followers must get the entry at once. That applies to the catalog, to a shard with a
+// replica that is not a full voter, and to a shard with a quarantined, disputed or unproven replica.
 func (t *Tracker) FollowersNeeded(shard uint64) int {
 	p, _ := t.roster.Placement(shard)
 	voters := 0

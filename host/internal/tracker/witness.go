@@ -14,8 +14,9 @@ func (t *Tracker) TrySendToWitness(shard, term, index uint64) bool {
 	return true
 }
 
-// CountDurable counts the followers that are in sync and have an index on disk. It counts only those for which the
-// function among returns true.
+// CountDurable returns how many followers are in sync and have the leader's log on disk up to the given index. term is
+// the leader's term. The callback among is a filter: it gets a follower's replica id, and returns false to leave that
+// follower out.
 func (t *Tracker) CountDurable(shard, term, index uint64, among func(replica uint64) bool) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
