@@ -31,7 +31,8 @@ import (
 const (
 	// checkEvery is how often the Manager checks its jobs and pins, while it has any.
 	checkEvery = 50 * time.Millisecond
-	// fetchSilence is how long the fetches of a silent host still count.
+	// fetchSilence is how long this host still treats another host's reported fetches as running after that host has
+	// stopped reporting.
 	fetchSilence = 10 * time.Second
 	// probeTicks is the most ticks that pass between two of a leader's attempts to send a follower a snapshot.
 	probeTicks = 20
@@ -99,12 +100,14 @@ func New(e *env.Env, o Options) *Manager {
 	}
 }
 
-// NewPins returns the table of pinned logs for an engine that ticks every rtt. Each attempt of the leader to send the
-// follower a snapshot renews the pin, so a pin lasts longer than the pause between two attempts. The table is made
-// first, because the transport and the compactor use it.
+// NewPins returns the table of pinned logs. The argument rtt is the interval of the engine's ticks. The leader renews a
+// pin each time that it tries to send the follower a snapshot, so NewPins makes a pin last longer than the pause
+// between two tries. The host creates the table before the Manager, because the transport and the compactor need it
+// too.
 //
-// Waiting inside the engine's SaveSnapshot would not work as a pin. That call does not know its follower, and would
-// keep only the leader's log. The wait would also hold a store snapshot, and block the stream to a second follower.
+// Blocking in the engine's SaveSnapshot call until the fetch ends could not replace the pins. That call does not know
+// which follower it is for, and blocking it would prevent compaction only on the leader. It would also keep a snapshot
+// of the store open, and delay the Raft snapshot for any other follower.
 func NewPins(rtt time.Duration) *logpin.Table {
 	return &logpin.Table{Lapse: 3*time.Second + probeTicks*rtt}
 }

@@ -219,8 +219,8 @@ func (j *job) transferLead() {
 	}
 }
 
-// awaitPins waits until the logs are pinned that the replica will replay after the swap. It returns the lowest index
-// that the fetched state may have.
+// awaitPins waits until the shard's log is pinned on the hosts from which the replica will replay entries after the
+// swap. It returns the lowest index that the fetched state may have.
 func (j *job) awaitPins() (minIndex uint64, err error) {
 	before := ^uint64(0)
 	err = until(j.ctx, func() bool {

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// listingScanBytes is the size of a log above which saving a new snapshot record is cheaper than scanning the
-	// entries for the term and membership that belong to a state.
+	// listingScanBytes is the size of a replica's log above which Listing first has the engine save a new snapshot
+	// record. To find the term and membership of a state, Listing scans the entries after the newest record. In a log
+	// of this size, saving a new record is cheaper than that scan.
 	listingScanBytes = 64 << 20
 	// listingPause is the pause before Listing tries again, if the replica cannot give a consistent state yet.
 	listingPause = 20 * time.Millisecond
@@ -59,7 +60,8 @@ func (m *Manager) listOnce(ctx context.Context, shard, minIndex uint64) (*store.
 	} else if l.Log == nil {
 		return nil, lifecycle.Anchor{}, lifecycle.ErrStockLog
 	}
-	// The cheap test comes first, since a replica that is behind is asked again and again.
+	// Check that the replica has reached minIndex before taking a snapshot of the store. This check is cheap, and
+	// Listing repeats it many times while the replica is behind.
 	if reach, err := l.Reach(run.Applied()); err != nil {
 		return nil, lifecycle.Anchor{}, err
 	} else if reach < minIndex {

@@ -81,9 +81,11 @@ func (w *Waker) onlyColdOthers(p catalog.Placement, run *engine.Replica) (some b
 	return some
 }
 
-// expectCopies tells the tracker that the full replicas which stopped at the same entry are in sync. From the first new
-// entry on, a publish then waits until those replicas have its entry, and the entry is held back from the witness until
-// then.
+// expectCopies runs when a cold replica has started. It tells the tracker that each other reachable full voter is in
+// sync if that voter has reported a log at least as recent as this replica's summary.
+//
+// The shard thus keeps two copies from its first new entry on. A publish waits until those voters have its entry, and
+// the transport holds the entry back from the witness for the same time.
 func (w *Waker) expectCopies(p catalog.Placement, run *engine.Replica, note cold.Note) {
 	if !note.Cold || !tracker.ReportsCopies(run) {
 		return

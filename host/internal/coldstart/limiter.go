@@ -15,9 +15,10 @@ const (
 // wakeLimiter slows wakes down on an overloaded host. Each wake occupies a slot, and the limiter keeps that slot empty
 // for a while after the wake has ended (see wakePause).
 //
-// A short stall, such as a garbage collection, makes all wakes under way slow, and must not stop the host for long. So
-// the last of those wakes to end frees its slot soon, and the next wake shows whether the host is still slow. Each
-// quick wake then also frees one of the slots that slow wakes have left empty.
+// A short stall, such as a garbage collection, makes all wakes that are under way slow. Such a stall must not block new
+// wakes for long. The limiter therefore gives only a short pause to the last of those wakes to end. The next wake takes
+// that slot, and shows whether the host is still slow. Each quick wake also shortens the pause of one slot that a slow
+// wake has left empty.
 type wakeLimiter struct {
 	mu       sync.Mutex
 	underWay int
@@ -68,10 +69,16 @@ func (p *wakeLimiter) pauseLocked(pause time.Duration, free func()) {
 	p.paused[timer] = true
 }
 
-// wakePause returns how long a wake's slot stays empty. A woken shard costs CPU until it stops again. A host that woke
-// shards faster than they finish would miss its heartbeats, and then no shard would finish. So the pause grows with the
-// running replicas beyond SoftLimit, and more steeply once wakes are slow. A host that lacks CPU cannot carry even
-// SoftLimit replicas. On such a host, the pause keeps the duration of a wake well below an election timeout.
+// wakePause returns how long a wake's slot stays empty after the wake has ended. The arguments are the duration of the
+// wake and the number of running replicas.
+//
+// A woken shard costs CPU until it goes cold again. If a host woke shards faster than they go cold, it would run out of
+// CPU and send its heartbeats too late. Then no shard could finish its work. The pause therefore grows with the number
+// of running replicas above SoftLimit, and grows faster if the wake was slow.
+//
+// A host that lacks CPU cannot run even SoftLimit replicas. So a wake that took longer than starvedWake causes a pause
+// as soon as more than twice MinSoftLimit replicas run. That keeps the duration of a wake well below an election
+// timeout.
 func wakePause(took time.Duration, running int) time.Duration {
 	load := float64(running) / SoftLimit
 	pause := float64(took) * max(load*load-1, 0) * max(float64(took)/float64(slowWake), 1)

@@ -66,8 +66,8 @@ func (s *Scheduler) UnderWay() int { return int(s.underWay.Load()) }
 // LeavesCold reports whether the reconciler may leave a stopped replica alone. If that replica lags or has changed
 // settings, LeavesCold queues a wake for it, and still returns true.
 //
-// A change of options wakes the shard once, because a shorter retention must also apply to an idle queue. A deletion
-// wakes nothing.
+// If a queue's options have changed, its shard is woken once, because a shorter retention must also apply to an idle
+// queue. The shard of a deleted queue is not woken.
 func (s *Scheduler) LeavesCold(p catalog.Placement, r catalog.Replica) bool {
 	v := s.roster.Catalog()
 	if _, moves := v.Move(p.Shard); moves || !s.summaries.OnIn(v) || p.QueueID == 0 || p.Deleted || r.State.Gone() {

@@ -33,10 +33,10 @@ type Summaries struct {
 	cache   *fleetview.Cache
 
 	listed  atomic.Bool // the reconciler has looked at all replicas once
-	Changes task.Signal // is notified when another host has reported a stop
+	Changes task.Signal // is notified when another host has reported that a replica has stopped
 
 	mu      sync.Mutex
-	changed []uint64 // the shards of those reports, until EachChanged has visited them
+	changed []uint64 // the shards for which another host has reported a stopped replica; see EachChanged
 }
 
 // NewSummaries returns an empty table. It reads a stored summary when that summary is first needed. s must be open.
@@ -50,7 +50,8 @@ func NewSummaries(e *env.Env, eng *engine.Engine, s *storage.Storage, cfg Config
 // SetListed records that the reconciler has looked at every replica once, so that all stored summaries are loaded.
 func (s *Summaries) SetListed() { s.listed.Store(true) }
 
-// Current reports whether all summaries are loaded, and all stops that other hosts have reported are dealt with.
+// Current reports whether all stored summaries are loaded, and this host has handled every report in which another host
+// says that one of its replicas has gone cold.
 func (s *Summaries) Current() bool { return s.listed.Load() && !s.hasChanges() }
 
 // On reports whether idle shards go cold. That takes a host with more than ColdAbove replicas, and a catalog at
@@ -132,7 +133,8 @@ func (s *Summaries) Page(after uint64, limit int) (changes []peer.ShardReport, t
 	return changes, to, more || !listed
 }
 
-// Changed queues the shards of which another host has reported a stop or a cold replica. It does not block.
+// Changed queues the given shards for EachChanged. Another host has reported that its replicas of these shards have
+// stopped or are cold. Changed does not block.
 func (s *Summaries) Changed(shards []uint64) {
 	s.mu.Lock()
 	s.changed = append(s.changed, shards...)

@@ -22,7 +22,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// The bounds of a host on the wakes that calls ask for. A call beyond them is refused with BACKPRESSURE.
+// These constants limit the wakes that clients' calls may cause on one host. The host refuses a call that would exceed
+// a limit with BACKPRESSURE.
 const (
 	// WakesPerSecond is the most wakes that begin in a second.
 	WakesPerSecond = 500
@@ -125,7 +126,8 @@ func (w *Waker) Counts() (woken, refused uint64) { return w.woken.Load(), w.refu
 // Waking reports whether a start of the shard's replica is under way.
 func (w *Waker) Waking(shard uint64) bool { return w.underWay(shard) != nil }
 
-// Begin starts the wake of a cold full replica for a call that cannot wait. It reports whether a wake is under way.
+// Begin starts to wake this host's cold full replica of a shard, and returns without waiting. It is for callers that
+// must not block. It reports whether a wake is under way.
 func (w *Waker) Begin(shard uint64) (waking bool, err error) {
 	k, err := w.forCall(shard)
 	return k != nil, err
@@ -192,9 +194,11 @@ func (w *Waker) Await(ctx context.Context, shard uint64) error {
 	return nil
 }
 
-// StartNow starts a replica for the reconciler, and does not wait for a leader. If a wake of the shard is under way,
-// StartNow waits for that one. That wake may be for a former replica of the shard, whose failure says nothing about
-// this replica, so a second wake follows then.
+// StartNow starts a replica for the reconciler, and does not wait for a leader.
+//
+// If a wake of the shard is already under way, StartNow waits for the result of that wake's start. That wake may belong
+// to an earlier replica of the shard on this host, with another id. If it does and fails, the failure says nothing
+// about the requested replica, so StartNow begins a second wake.
 func (w *Waker) StartNow(ctx context.Context, shard uint64, replica queue.ReplicaID) error {
 	for first := true; ; first = false {
 		k, err := w.begin(shard, byHost)
@@ -340,6 +344,7 @@ func (w *Waker) end(shard uint64, k *wake) {
 	close(k.done)
 }
 
-// LowMemoryRunning is the number of running replicas up to which a host that is low on memory still wakes one for a
-// call. So few replicas are not the cause of the shortage, and consumers must be able to drain their backlog.
+// LowMemoryRunning is the number of running replicas up to which a host that is low on memory still wakes a replica for
+// a call. That few replicas cannot be the cause of the shortage, and consumers must still be able to drain their
+// backlog.
 const LowMemoryRunning = 128

@@ -13,8 +13,9 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// maxCompactionDelay is the multiple of Config.SnapshotEntries at which a queue's log is compacted at the latest,
-// unless a fetch has pinned it.
+// maxCompactionDelay limits how long the compaction of a queue's log is postponed. Once the replica has applied this
+// many times Config.SnapshotEntries entries since its last snapshot, the log is compacted, unless a fetch has pinned
+// it.
 //
 // The host requests all compactions itself, and postpones them while a follower catches up. Otherwise a follower behind
 // a slow link would find the log compacted after each snapshot, and need the next snapshot.

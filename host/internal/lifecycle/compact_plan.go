@@ -60,10 +60,12 @@ type plannedCompaction struct {
 	bytes           int64
 }
 
-// plan returns the compactions of the greatest compactionDepth whose limit is exceeded. They run together, so that one
-// flush of the store serves all, and whole segments become free. The compacted shards keep a quarter of the limit
-// between them, each in proportion to its log. Small logs are left alone as long as they sum to less than an eighth of
-// the limit.
+// plan chooses which logs to compact, and by how much. It uses the greatest compactionDepth at which the removable
+// bytes of all logs exceed the limit. The compactions run together, so that one flush of the store serves all of them,
+// and whole segments of the Raft log become free.
+//
+// The compacted logs keep removable entries that add up to about a quarter of the limit, each log in proportion to its
+// size. plan takes the largest logs first, and stops once the remaining ones add up to at most an eighth of the limit.
 //
 // The entries that are kept also let a witness that lags a little catch up from the log.
 func (l logLimits) plan(logs []shardLog) (cuts []plannedCompaction) {

@@ -50,8 +50,8 @@ type failure struct {
 // restartPause is how long a replica stays stopped after its state did not open, or the install of a snapshot failed.
 const restartPause = 5 * time.Second
 
-// add records a failure, and has Run stop the replica. Its caller is a goroutine of the engine that then waits for that
-// stop, so add cannot stop the replica itself.
+// add records a replica's failure, and asks Run to stop the replica. It must not stop the replica itself, because it is
+// called on one of the engine's goroutines, and that goroutine then waits until the replica is stopped.
 func (f *Failures) add(shard uint64, why *failure) {
 	why.until = time.Now().Add(restartPause)
 	if id, ok := f.engine.SelfReplica(shard); ok && why.damaged {

@@ -200,8 +200,9 @@ func (i *Isolation) Enforce() {
 	}
 }
 
-// open decides whether a replica is withheld from its start, and then calls the given function. Config.OnWithheld
-// announces no change of that decision before the function has returned.
+// open runs when a replica starts. It decides whether the replica begins as withheld, and then calls the function
+// started. It holds the replica's enforcement lock until that function returns, so any call of Config.OnWithheld for
+// this replica comes afterwards.
 func (i *Isolation) open(run *engine.Replica, started func()) {
 	r := enforcements.Of(run)
 	r.mu.Lock()
@@ -211,8 +212,8 @@ func (i *Isolation) open(run *engine.Replica, started func()) {
 	started()
 }
 
-// enforceShard withholds or releases this host's replica of a shard according to the table, and calls OnWithheld on a
-// change.
+// enforceShard withholds this host's replica of a shard, or lets it serve again, as the fleet's table of standings
+// (i.standings) says. It calls Config.OnWithheld if that is a change.
 func (i *Isolation) enforceShard(shard uint64) {
 	run, err := i.engine.FullReplica(shard)
 	if err != nil {

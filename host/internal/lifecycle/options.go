@@ -60,7 +60,8 @@ type Options struct {
 	Config      Config
 }
 
-// New returns a Runner, and the three parts that it reports to. The caller runs those, and sets Runner.Revisit.
+// New returns a Runner, and the Failures, Isolation and Compactor that the Runner uses. The caller must call the Run
+// method of each of these three, and set Runner.Revisit.
 func New(e *env.Env, o Options) (*Runner, *Failures, *Isolation, *Compactor) {
 	cfg, s := &o.Config, o.Storage
 	failures := &Failures{

@@ -177,7 +177,8 @@ func (s *swapper) check() error {
 	if err := s.Stage.Err(); err != nil {
 		return err
 	}
-	// A snapshot record above the state's index does no harm if no command lies between the two.
+	// The log's newest snapshot record may have a higher index than the fetched state. That does no harm if no command
+	// lies between the two indexes. OnDiskIndex is the applied index that the record requires of the state.
 	if record, err := s.log.Log.GetSnapshot(s.Key.Shard, s.Key.Replica); err != nil {
 		return err
 	} else if record.OnDiskIndex > s.Index {
@@ -193,8 +194,9 @@ func (s *swapper) check() error {
 	return err
 }
 
-// replace changes the store and the log of the stopped replica. The store has no write-ahead log of its own, so the
-// state is flushed before the snapshot record may drop entries.
+// replace changes the store and the log of the stopped replica. It flushes the new state to disk before it saves the
+// snapshot record in the Raft log. That order is needed because saving the record may drop log entries, and the store
+// has no write-ahead log from which it could recover an unflushed state.
 func (s *swapper) replace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()

@@ -67,9 +67,9 @@ func (l AnchoredLog) update(a Anchor) (raftpb.Update, error) {
 	return u, nil
 }
 
-// saveTerm makes sure that the log has a term before the store has a state. Dragonboat treats a replica without a term
-// as new, and panics if its state is not empty. With the term saved, a start is safe even if it does not finish the
-// swap.
+// saveTerm saves a Raft term of at least a.Term in the replica's log. A swap must call it before it writes the fetched
+// state to the store. Dragonboat treats a replica without a saved term as new, and panics if such a replica's state is
+// not empty. With the term saved, the replica can start safely even if the swap is never finished.
 func (l AnchoredLog) saveTerm(a Anchor) error {
 	u, err := l.update(a)
 	if err != nil {
@@ -106,9 +106,12 @@ func (l AnchoredLog) SaveRecord(a Anchor) error {
 // snapshot, or has just compacted its log. The caller tries again.
 var ErrNotListable = errors.New("the replica cannot list its state yet")
 
-// Doubts reports whether the log's entries up to a.Index may differ from the entries that made the state. That happens
-// only after a swap that could not save its snapshot record, because the metadata that it left in the store were
-// unusable.
+// Doubts reports whether the replica's log may disagree with its state in the store. That is, the log's entries up to
+// a.Index may not be the entries that were applied to produce that state.
+//
+// This can happen only after an unfinished swap. A swap first writes the fetched state and its anchor to the store, and
+// then records the anchor in the Raft log. If the stored anchor is unusable, the second step never happens, and the log
+// keeps its old entries. Doubts then returns true until the log's commit index reaches a.Index.
 func (l AnchoredLog) Doubts(state *store.Shard, a Anchor) bool {
 	marks, _ := l.Log.Marks(l.Key.Shard, l.Key.Replica)
 	_, marked, err := state.Mark()

@@ -23,8 +23,8 @@ import (
 
 // quickHeartbeat is the pause between two host heartbeats while a link may be losing packets.
 //
-// A lossy link is usually quick, but sometimes blocks a connection for seconds. Three heartbeats a second would show
-// that too late.
+// A link that loses packets usually delivers quickly, but sometimes blocks a connection for seconds. At the normal rate
+// of three heartbeats a second, this host would notice such a block too late.
 const quickHeartbeat = 30 * time.Millisecond
 
 // Heartbeats sends one host heartbeat to each other host's Raft port in each report interval, in place of the Raft
@@ -88,8 +88,8 @@ func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 	defer h.mu.Unlock()
 	if known {
 		got := heartbeat{at: time.Now(), sameIdleTime: m.Hint == uint64(h.after.Milliseconds()), sent: m.LogIndex}
-		// LogTerm returns a timestamp of this host to it; see echo. A value in the future stems from an earlier process
-		// of this host, and is ignored.
+		// The sender has put one of this host's own timestamps into m.LogTerm (see echo). A timestamp that lies in the
+		// future comes from an earlier process of this host, and is ignored.
 		if now := h.stamp(); m.LogTerm != 0 && m.LogTerm <= now {
 			got.roundTrip = time.Duration(now-m.LogTerm) * time.Millisecond
 		}
@@ -103,9 +103,10 @@ func (h *Heartbeats) receive(source string, m *raftpb.Message) bool {
 // stamp returns this host's uptime in ms, plus 1 so that it is never 0.
 func (h *Heartbeats) stamp() uint64 { return uint64(h.Tasks.Uptime().Milliseconds()) + 1 }
 
-// echo returns the timestamp of a host's last heartbeat, plus the time since its arrival. The next heartbeat to that
-// host carries the result, which that host subtracts from its own uptime to get the round trip. The result is 0 without
-// a recent heartbeat.
+// echo returns the value from which the host with the given id computes the round trip to this host. The value is the
+// timestamp in that host's last heartbeat, plus the time since the heartbeat arrived here. This host sends the value in
+// its next heartbeat, and the other host subtracts it from its own uptime. The result is 0 if no heartbeat with a
+// timestamp has arrived recently.
 func (h *Heartbeats) echo(to uint64) uint64 {
 	last, ok := h.current(to)
 	if !ok || last.sent == 0 {
@@ -213,9 +214,12 @@ func (h *Heartbeats) address(hostID uint64) (string, bool) {
 	return address, ok && h.roster.FleetName() != ""
 }
 
-// hint returns the idle time in ms that the heartbeat announces. It returns 0 if the receiver's replicas must stay
-// awake. That is so if this host never lets replicas sleep, if the receiver does not answer this host's reports, or if
-// this host is stalled, so that its leaders could not send Raft heartbeats.
+// hint returns the value of the Hint field in a host heartbeat to the given host. Normally that is how long a replica
+// on this host must be idle before it sleeps, in ms. The receiver compares the value with its own setting. If they
+// differ, it keeps awake the shards that it shares with this host.
+//
+// hint returns 0 to keep those shards awake in three cases: this host never lets replicas sleep, the receiver does not
+// answer this host's reports, or this host is stalled. The leaders on a stalled host could not send Raft heartbeats.
 func (h *Heartbeats) hint(to uint64) uint64 {
 	if h.noSleep || !h.peers.Answers(to) || !h.roster.Condition(h.HostID).Works() {
 		return 0

@@ -165,8 +165,9 @@ func (q *Quiescer) wake(run *engine.Replica) {
 	q.markActive(run)
 }
 
-// trusts reports whether a leader's host has recently reported that the leader still leads in a term. "Recently" is
-// half of the duration q.Silence, so that no host still trusts a leader that another host has found silent.
+// trusts reports whether the given leader's host has recently reported that this replica still leads the shard in the
+// given term. "Recently" means within half of q.Silence, the time after which a host counts as silent. The shorter
+// limit ensures that no host still trusts a leader that another host has already found silent.
 func (q *Quiescer) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
 	hostID, ok := q.roster.HostOf(shard, leader)
 	if leader == 0 || !ok {
@@ -228,9 +229,11 @@ func (q *Quiescer) follows(run *engine.Replica, from queue.ReplicaID) bool {
 	return q.mayBeAsleep(run) && q.maySleep(run)
 }
 
-// keepsLeader reports whether a pre-vote must be dropped to protect a sleeping leader. Dragonboat drops it only at a
-// replica that hears its leader. A sleeping replica would grant it, so a host that restarts would take the leadership
-// of all its shards. A leader that has just woken would grant it too, until its next tick.
+// keepsLeader reports whether this host must drop a pre-vote request, so that a sleeping leader is not deposed.
+//
+// Dragonboat ignores a pre-vote request only at a replica that has recently heard from its leader. A sleeping replica
+// gets no heartbeats, so it would grant the request. A host that restarts could then take over the leadership of all
+// its shards. A leader that has just woken would also grant the request, until its next tick.
 func (q *Quiescer) keepsLeader(run *engine.Replica, m *raftpb.Message) bool {
 	leader, term := q.engine.OwnLeader(run.Shard)
 	switch {

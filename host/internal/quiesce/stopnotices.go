@@ -9,8 +9,8 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// maxStopNotices bounds the notices that wait for one host. A follower that misses its notice only wakes the shard
-// again.
+// maxStopNotices bounds the notices of cold leaders that are queued for one other host. Dropping a notice is safe: the
+// follower that misses it campaigns, which only wakes the shard again.
 const maxStopNotices = 4096
 
 // stopNotices queues the news that a leader has gone cold, for hosts that the peer API cannot reach. The notices travel

@@ -69,11 +69,11 @@ func (w *watcher) checkHosts() bool {
 	return true
 }
 
-// check wakes a replica that must not sleep, long before the engine would quiesce it. The argument news says that the
-// contact to some host has changed.
+// check wakes a replica that must not sleep. It does so long before the engine would quiesce the replica. The argument
+// news is true if the watcher has just seen a change in how well it hears some other host.
 //
-// Idle replicas are checked once a second. While a shard must not sleep, its wake is repeated after each quarter of the
-// idle time.
+// The watcher checks idle replicas once a second. As long as a shard must not sleep, check wakes it again whenever it
+// has been idle for a quarter of w.after, the time after which the engine would quiesce it.
 func (w *watcher) check(run *engine.Replica, news bool) {
 	if run.Witness || !w.Allowed(run.Shard) {
 		return

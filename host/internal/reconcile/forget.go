@@ -14,9 +14,9 @@ import (
 
 // ForgetShards drops what this host still has of the deleted shards that the catalog has forgotten, until ctx ends.
 //
-// The removal of a replica cannot do that. Until all hosts have removed their replicas, messages and chunks of the
-// shard may still arrive. The replica's record in the journal and its folder in dragonboat's directory must stay until
-// then, to show that this host's replica is gone.
+// This cleanup cannot be part of removing the replica. Until all hosts have removed their replicas, Raft messages and
+// snapshot chunks of the shard may still arrive. The replica's record in the journal and its folder in dragonboat's
+// directory must stay until then, to show that this host's replica is gone.
 func (rc *Reconciler) ForgetShards(ctx context.Context) {
 	var warning task.Occasionally
 	var seen *catalog.View // nil if all replicas must be checked

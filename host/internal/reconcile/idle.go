@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	// minIdle is the least time without an applied entry or a call before a replica stops. It is longer than a
-	// new home waits for the old home's lease to end, so no home of a cold shard still has a lease
-	// (home.Options.Rested).
+	// minIdle is the least time for which a replica must have applied no entry and served no call before it stops. It
+	// is longer than the time that a new home waits for the previous home's lease to end. Every home lease of the shard
+	// has therefore ended when the shard goes cold, and a home need not wait after a wake (see home.Options.Rested).
 	minIdle = 1200 * time.Millisecond
 	// checkEvery is how often the IdleStopper checks the running replicas.
 	checkEvery = 200 * time.Millisecond
@@ -39,14 +39,16 @@ const (
 	// unflushed. A replica whose summary is lost in a crash must run once more.
 	syncSummariesEvery = 10 * time.Second
 	syncSummariesAt    = 512
-	// A cold replica may keep an equal share of half the host's log, but at least minColdLog and at most maxColdLog
-	// bytes.
+	// minColdLog and maxColdLog bound the bytes of Raft log that a replica may keep when it goes cold. Between these
+	// bounds, each replica may keep an equal share of half the size limit of the host's log.
 	minColdLog, maxColdLog = 16 << 10, 1 << 20
 )
 
 // IdleStopper stops idle replicas, which then are cold. A shard's leader stops first, once all replicas have reported
-// that they are ready. The others stop when they get the leader's report. One goroutine checks all replicas, and never
-// waits for a stop: a follower that learned late of its leader's stop would campaign, and so wake the shard again.
+// that they are ready. Each other replica stops when its host gets the report that the leader has stopped.
+//
+// One goroutine checks all replicas, and it never waits for a replica to stop. Waiting would delay its handling of
+// those reports. A follower that learned late that its leader has stopped would campaign, and so wake the shard again.
 type IdleStopper struct {
 	*env.Env
 	cfg        Config
@@ -114,8 +116,8 @@ func (s *IdleStopper) updateWakeRate() {
 // softLimitAt returns the number of running replicas above which idle ones stop early, for a given rate of wakes per
 // second.
 func softLimitAt(wakeRate float64) int {
-	// Each wake makes dragonboat iterate over all running replicas. This is how many replicas it may visit per second
-	// for that reason.
+	// Each wake makes dragonboat iterate over all running replicas. The constant walked is the budget for that work:
+	// the wakes per second, times the running replicas, should not exceed it.
 	const walked = 1024
 	return max(int(walked/max(wakeRate, walked/coldstart.SoftLimit)), coldstart.MinSoftLimit)
 }
@@ -137,8 +139,9 @@ func (s *IdleStopper) beginStops() {
 	}
 }
 
-// onReport handles another host's report of a stop. If this host's replica runs, it may now stop as its leader has. If
-// it is cold and lags behind the reported log, the Scheduler is told to wake it, so that it catches up.
+// onReport is called when another host has reported that its replica of a shard has stopped. If this host's replica
+// runs, onReport checks whether it can stop too, which a follower may do once its leader has stopped. If this host's
+// replica is cold and its log is behind a reported one, onReport has the Scheduler wake it, so that it catches up.
 func (s *IdleStopper) onReport(shard uint64) {
 	p, r, ok := s.summaries.Own(shard)
 	if run, runs := s.engine.Replica(shard); runs {
@@ -224,9 +227,11 @@ func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touche
 // readiness returns whether a replica is busy, is willing to stop, or wants to stop. The second result is when its
 // shard must run again, or 0.
 //
-// A replica is busy while it has a lease, background work, a move or a standing. A shard's clock stops while the shard
-// is cold. A shard whose clock is ahead therefore keeps running while messages wait for a delay or a backoff, unless
-// its host is close to its limit of running replicas.
+// A replica is busy while it has a lease, background work, a move or a standing.
+//
+// A replica is also busy if its shard's clock is ahead of the real time, and messages wait for a delay or a backoff.
+// The reason is that such a clock does not advance while the shard is cold. This rule is dropped if the host is close
+// to its limit of running replicas.
 func (s *IdleStopper) readiness(
 	p catalog.Placement, run *engine.Replica, touched time.Duration,
 ) (_ peer.Rest, due queue.Stamp) {
@@ -299,9 +304,10 @@ func (s *IdleStopper) hasShortLog(run *engine.Replica, rest peer.Rest) bool {
 	return false
 }
 
-// allAgree reports whether a leader may stop. Every other full replica that is up must be willing to stop at the
-// leader's last index, and some replica must want to stop. Each must also be able to hear of the stop, or it would
-// campaign.
+// allAgree reports whether a leader may stop. Every other full replica whose host is up must have the leader's term and
+// last index, and must be willing to stop. The news that the leader has stopped must also be able to reach each of
+// them, because a follower that misses it would campaign. Finally, at least one replica must want to stop
+// (peer.RestWanted).
 //
 // A host heartbeat announces the stop if the leader cannot reach a follower's peer port. If that follower's host runs
 // an older version, which does not read such announcements, the leader keeps running. A shard does not wait for a host
@@ -335,9 +341,9 @@ func (s *IdleStopper) nobodyLeads(p catalog.Placement, own peer.ShardReport) boo
 	})
 }
 
-// stop makes a replica cold and stores its summary, unless the replica was used after the uptime in the argument
-// touched. The argument early is a duration: a replica that is woken again within that time waits longer before its
-// next stop.
+// stop makes a replica cold, stores its summary, and reports whether it did. The argument touched is the host's uptime
+// at the replica's last known use. If the replica has been used since, it keeps running. If the replica is woken again
+// within the duration early, it must be idle for longer before it next goes cold.
 func (s *IdleStopper) stop(run *engine.Replica, own peer.ShardReport, touched time.Duration, early time.Duration) bool {
 	if run.Witness && !s.leaderIsCold(own) {
 		own.Term = 0 // The leader may only be cut off. With term 0, each of its messages wakes the witness.

@@ -226,9 +226,12 @@ func (rc *Reconciler) work(ctx context.Context, shard uint64) {
 	}
 }
 
-// retryFirst is the first backoff after a transient failure. It doubles up to the ReconcileInterval. For example, a new
-// leader refuses reads until it has committed an entry. Without a quick retry, its witness would be added only at the
-// next interval, and until then the queue would survive no crash.
+// retryFirst is the first backoff after a transient failure to reconcile a shard. The backoff doubles up to the
+// ReconcileInterval.
+//
+// The first retry must come quickly. For example, adding a witness needs a read, and a new leader refuses reads until
+// it has committed an entry. If the reconciler waited a whole interval, the shard would lack its witness for that long,
+// and would be unavailable after the crash of either full replica.
 const retryFirst = 50 * time.Millisecond
 
 // retrySoonLocked queues a shard again after its backoff.

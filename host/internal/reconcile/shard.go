@@ -274,8 +274,8 @@ func (rc *Reconciler) addWitness(ctx context.Context, shard uint64, r catalog.Re
 	if rc.roster.Catalog().Version() == 0 {
 		return nil // The catalog is being formed, and the next round reports the witness.
 	}
-	// The creation of a queue waits for this report, and the leader's host may be lost right after it. So the other
-	// full replica must be able to lead first.
+	// The creation of a queue returns once the catalog has the report below. The leader's host may crash right
+	// afterwards. So first wait until the other full replica is in sync, and could take over as the leader.
 	rc.tracker.AwaitInSync(ctx, shard)
 	_, err = rc.catalog.Change(ctx, &catalog.ReplicaReport{Shard: shard, Replica: r.ID, Kind: catalog.ReportMember})
 	return err
@@ -324,9 +324,11 @@ func (rc *Reconciler) applyOptions(ctx context.Context, p catalog.Placement) err
 	return err
 }
 
-// checkOwnership keeps this host from starting, reporting as lost or removing a replica that its data directory has no
-// record of, until the catalog has accepted the directory. A host that is started with a known id on an empty disk
-// would otherwise report the replicas of the right directory as lost before the catalog refuses it.
+// checkOwnership returns an error if this host's data directory has no record of a replica, and the catalog has not
+// accepted the directory yet. The reconciler must then not start the replica, remove it, or report it as lost.
+//
+// This guards against a host that is started with a known id on an empty disk. The catalog will refuse that directory.
+// Until then, the host would report replicas as lost although their data still exist in its proper directory.
 func (rc *Reconciler) checkOwnership(key datadir.ReplicaKey) error {
 	if rc.status.Ready() || rc.roster.FleetName() == "" || rc.journal.Get(key) != (datadir.ReplicaRecord{}) {
 		return nil

@@ -59,7 +59,8 @@ func (f *Factory) takesEntries(m *raftpb.Message) bool {
 	return f.hasRoomFor(run, m) && f.hasMemoryFor(run, m)
 }
 
-// bulkBytes is the size from which a message of committed entries counts as catching up.
+// bulkBytes is the size from which a Replicate message shows that its follower is catching up, provided that all
+// entries in the message are already committed.
 const bulkBytes = 64 << 10
 
 // hasRoomFor keeps a follower that catches up from filling its disk. New entries need no such check, because the leader

@@ -72,12 +72,13 @@ func (t *fleetIDTransport) GetSnapshotConnection(ctx context.Context, target str
 	return &fleetIDChunks{c, t.fleet}, nil
 }
 
-// fleetIDConn is a connection for messages of a fleetIDTransport. It caches the joined source address.
+// fleetIDConn is a connection for Raft messages that a fleetIDTransport has opened. It appends the fleet's id to the
+// sender's address in each batch. It caches the resulting string, so that it need not build one for every batch.
 type fleetIDConn struct {
 	raftio.IConnection
 	fleet func() string
 
-	joinedFor [2]string // the source and the fleet from which c.joined was made
+	joinedFor [2]string // the sender's address and the fleet's id that the cached string c.joined consists of
 	joined    string
 }
 

@@ -11,9 +11,11 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// admitBatch reports whether the engine may get a batch, which it may not if this data directory is outdated. Only
-// another host can tell that, so admitBatch first waits until the sender's host has had the chance to say how far it
-// has seen this host's log get.
+// admitBatch reports whether a batch of arriving messages may go to the engine. It returns false if this host's data
+// directory is an outdated copy.
+//
+// Only another host can detect such a copy, because it remembers how far this host's Raft log had advanced. admitBatch
+// therefore first waits until the sender's host has had the chance to report that position.
 func (f *Factory) admitBatch(batch raftpb.MessageBatch) bool {
 	from, err := engine.ParseTarget(batch.SourceAddress)
 	isPulse := len(batch.Requests) == 1 && batch.Requests[0].Type == raftpb.Ping
@@ -24,10 +26,12 @@ func (f *Factory) admitBatch(batch raftpb.MessageBatch) bool {
 	return f.lineage.Outdated() == ""
 }
 
-// fitsLog returns false for a heartbeat whose commit index lies beyond the replica's log, at which dragonboat would
-// panic. A leader commits only up to what this replica has acknowledged, and a committed entry is never replaced. So
-// the log has lost entries, and fitsLog marks the directory as outdated. Dragonboat itself limits the commit index of
-// every other message.
+// fitsLog returns false for a heartbeat whose commit index lies beyond the end of the replica's log. Dragonboat would
+// panic at such a heartbeat. For every other kind of message, dragonboat limits the commit index itself.
+//
+// The commit index in a heartbeat never exceeds what this replica has acknowledged, and Raft never replaces a committed
+// entry. Such a heartbeat therefore proves that the log has lost entries. fitsLog then marks the data directory as
+// outdated, unless the replica is unknown to the log, already lost, or being removed.
 func (f *Factory) fitsLog(m *raftpb.Message) bool {
 	l := f.engine.RaftLog()
 	if m.Type != raftpb.Heartbeat || m.Commit == 0 || l == nil {

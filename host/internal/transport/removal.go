@@ -24,7 +24,8 @@ func (f *Factory) withoutEarlyRemovals(messages []raftpb.Message) []raftpb.Messa
 		if !removesReceiver(m) || !isQuorumWithWitness(p, m.To) {
 			return false
 		}
-		// Without this call, the entry would be held back from the witness until the removed replica has it.
+		// Tell the tracker to stop waiting for the replica that is being removed. Otherwise the transport would hold
+		// the entry back from the witness until that replica has it, and that replica does not get it.
 		f.tracker.DropReplica(m.ShardID, m.To)
 		return true
 	})
@@ -46,8 +47,9 @@ func removesReceiver(m raftpb.Message) bool {
 	return false
 }
 
-// isQuorumWithWitness reports whether a replica is one of two full voters beside a witness, with no further voter. A
-// lost voter counts toward the quorum until it is removed, so a commit then needs all the others.
+// isQuorumWithWitness reports whether a shard's voters are exactly two full replicas and a witness, and the given
+// replica is one of the two. It returns false if the shard has a lost voter. Such a voter still counts toward the size
+// of the quorum until it is removed, so a commit needs all the other voters.
 func isQuorumWithWitness(p catalog.Placement, replica uint64) bool {
 	full, witnesses, among := 0, 0, false
 	for _, r := range p.Seats() {

@@ -117,8 +117,8 @@ func (r *SnapshotReceiver) writeLocked(
 	}
 	s.written = after
 	defer func() {
-		// Another program may have filled the disk since. The panic can be recovered, because dragonboat's handler
-		// releases its locks as it panics.
+		// Another program may have filled the disk after the space was reserved. Dragonboat's handler then panics. It
+		// is safe to recover from that panic, because the handler releases its locks as it panics.
 		if failure := recover(); failure != nil {
 			if !datadir.SaysDiskFull(failure) {
 				panic(failure)

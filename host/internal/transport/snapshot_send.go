@@ -55,12 +55,13 @@ type SnapshotSender struct {
 	perHost sync.Map // Raft address → chan struct{}, with a token for each snapshot that is being sent
 	waiting sync.Map // datadir.ReplicaKey → *task.Occasionally, for each follower whose snapshot is held back
 	surplus sync.Map // shard → surplus
-	granted sync.Map // shard → time.Time, since when a follower waits for a real stream (invite.go)
+	granted sync.Map // shard → time.Time, since when a follower that cannot fetch has waited for a snapshot
 
 	sentBytes atomic.Uint64
 }
 
-// surplus is how far a snapshot has exceeded its estimate, which leaves out dedup ids and the state of groups.
+// surplus records by how many bytes a shard's snapshot was larger than estimated, and when. The estimate can be too low
+// because it leaves out dedup ids and the state of groups.
 type surplus struct {
 	bytes uint64
 	at    time.Time
@@ -85,8 +86,9 @@ func (s *SnapshotSender) Size(shard uint64) uint64 {
 	return size
 }
 
-// mustWait reports whether a follower's snapshot must be held back: the follower lacks the disk space, or this host's
-// replica is withheld. It records the answer in s.waiting, by which the method admits drops that follower's responses.
+// mustWait reports whether a follower's snapshot must be held back. That is so if the follower lacks the disk space, or
+// if this host's replica is withheld. mustWait records the answer in s.waiting. While the follower is listed there, the
+// method admits drops its responses.
 func (s *SnapshotSender) mustWait(to datadir.ReplicaKey) bool {
 	if s.standings.Withheld(to.Shard, s.HostID) {
 		s.waiting.LoadOrStore(to, &task.Occasionally{})
@@ -185,8 +187,9 @@ func (o *outboundStream) SendChunk(chunk raftpb.Chunk) error {
 	}
 	err := o.conn.SendChunk(chunk)
 	if chunk.IsLastChunk() {
-		// Close waits until the receiver has the snapshot, and must do so before this call returns. Ten ticks later,
-		// the engine probes the follower, and sends the whole snapshot again if it has not arrived.
+		// Close waits until the receiver has the snapshot. That wait must happen here, before SendChunk returns. The
+		// engine probes the follower ten ticks after the return, and would send the whole snapshot again if it had not
+		// arrived by then.
 		o.Close()
 	}
 	return err

@@ -7,8 +7,9 @@ import (
 	"github.com/tierq/tierq/host/internal/task"
 )
 
-// slotStall is how long a snapshot waits for a slot while no slot is freed. The wait occupies one of dragonboat's
-// snapshot workers, which also open replicas, so a slow link must not keep them all.
+// slotStall is how long an outgoing snapshot waits for a slot if no slot is freed meanwhile. Each waiting snapshot
+// occupies one of dragonboat's snapshot workers. The same workers open the replicas that start, so snapshots that wait
+// behind a slow link must not occupy all of them for long.
 const slotStall = 2 * time.Second
 
 // snapshotSlots is a semaphore that bounds the memory of outgoing snapshots. Dragonboat buffers up to 14 MiB of each. A

@@ -108,8 +108,9 @@ func New(e *env.Env, o Options) *Factory {
 	}
 }
 
-// Create builds the chain of filters. An arriving message passes the handlers from left to right, and an outgoing
-// message passes the transports from the last one assigned to the first.
+// Create builds the chain of filters. An arriving message passes the nested handlers from the outermost to the
+// innermost, and then reaches the engine. For outgoing messages, each transport below wraps the one before it. A
+// message therefore passes the last transport first, and the sockets last.
 func (f *Factory) Create(
 	nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler,
 ) raftio.ITransport {
@@ -150,10 +151,13 @@ func (f *Factory) Create(
 // Validate reports whether an address is a valid Raft address.
 func (f *Factory) Validate(address string) bool { return CheckAddress(0, "Raft", address) == nil }
 
-// processAt returns an id of the process that has last reported from a Raft address, or 0 if none has. The id also
-// changes when a host is found again after its address has led to another host, so that all connections to it are
-// dialled again. The sender must dial again by itself, because a host that runs an older version does not close a Raft
-// connection that has reached it by mistake.
+// processAt returns an id of the process that has last reported from a Raft address, or 0 if none has. When the id
+// changes, this host dials its Raft connections to that address again.
+//
+// The id changes when the other host restarts. It also changes when this host reaches the expected host again after the
+// address has led to a different host for a while. The connections from that time may still lead to the wrong host.
+// This host must replace them itself, because a host that runs an older version does not close a Raft connection that
+// has reached it by mistake.
 func (f *Factory) processAt(address string) uint64 {
 	id, ok := f.roster.Book().HostAt(address)
 	if !ok {

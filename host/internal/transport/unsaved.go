@@ -17,10 +17,13 @@ import (
 
 // withoutUnsaved makes the outgoing messages safe against a power loss of this host.
 //
-// It drops a Replicate whose term is not on disk yet, and Raft sends it again. After a power loss, a lone voter would
-// use that term again for other entries, which the follower could not tell from those that it has. It also limits a
-// lone voter's commit index to its disk. Otherwise the follower could apply an entry whose index later goes to another
-// entry.
+// It drops a Replicate whose term is not on this host's disk yet, and Raft sends the entries again later. After a power
+// loss, a shard's only voter would otherwise use the same term again for different entries. A follower could not tell
+// those from the entries that it already has.
+//
+// If the sender is the shard's only voter, withoutUnsaved also lowers the commit index in a Replicate to the last index
+// that is durable on this host. Otherwise the follower could apply an entry that the leader then loses, and replaces by
+// another one.
 func (f *Factory) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 	unsaved := func(m raftpb.Message) bool {
 		return m.Type == raftpb.Replicate && m.Term > f.engine.SavedTerm(m.ShardID)
