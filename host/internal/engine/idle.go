@@ -55,5 +55,5 @@ func (r *Replica) Stopping() bool { return r.idle.touched.Load() == stopping }
 // to the other hosts.
 func (r *Replica) Rest() peer.Rest { return peer.Rest(r.idle.rest.Load()) }
 
-// SetRest sets the result of Rest.
+// SetRest records whether the replica is busy, idle, or ready to go cold.
 func (r *Replica) SetRest(rest peer.Rest) { r.idle.rest.Store(uint32(rest)) }

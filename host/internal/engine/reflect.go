@@ -31,7 +31,8 @@ func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 // slots of one stopped replica could thus keep other stopped replicas in memory, at 250 KB each.
 type readSlots [2][]*dragonboat.RequestState
 
-// readSlotsOf finds the slots of a running replica. They are empty if the replica has stopped.
+// readSlotsOf finds the two arrays in which dragonboat queues a running replica's quorum reads. They are empty if the
+// replica has stopped.
 func readSlotsOf(nh *dragonboat.NodeHost, shard uint64) (slots readSlots) {
 	node := engineNode(nh, shard)
 	if !node.IsValid() {

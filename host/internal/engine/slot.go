@@ -1,7 +1,7 @@
 package engine
 
-// Slot gives another package a value of its own in every Replica. The value lives as long as the replica runs, and
-// needs no lookup by shard, which matters on the path of each message. Its type stays private to its package.
+// Slot lets another package attach a value of a private type to every Replica. The value lives as long as the replica
+// runs, and needs no lookup by shard, which matters on the path of each message.
 type Slot[T any] struct{ index int }
 
 // slotTypes has a constructor for each slot. It changes only while packages are initialized.

@@ -13,9 +13,10 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// Damage to one replica's state on disk affects only that shard. The replica is stopped, unless the damage has only
-// failed a read. In both cases this host reports the damage to the other hosts. Package catchup then heals the replica
-// in place. If that fails, the catalog's leader has it rebuilt, provided that the other replicas can go on meanwhile.
+// Damage to one replica's state on disk affects only that shard. If the damage only makes a read fail, the replica
+// keeps running. Otherwise the replica is stopped. Either way, this host reports the damage to the other
+// hosts, and package catchup heals the replica in place. If that fails, the catalog's leader has it rebuilt, provided
+// that the other replicas can go on meanwhile.
 //
 // The damage is not recorded on disk. After a restart, the replica starts like any other, and may meet the damage
 // again. Its data are removed only after it has left its shard.

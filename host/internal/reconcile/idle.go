@@ -68,7 +68,7 @@ type IdleStopper struct {
 
 	woken    uint64 // the Waker's total number of wakes at the last tick
 	wakeRate float64
-	stops    []func() // the stops that the present round has planned
+	stops    []func() // the stops that the present pass has planned
 	leaders  bool     // one of those stops is a leader's
 	synced   time.Duration
 
@@ -122,7 +122,7 @@ func softLimitAt(wakeRate float64) int {
 	return max(int(walked/max(wakeRate, walked/coldstart.SoftLimit)), coldstart.MinSoftLimit)
 }
 
-// beginStops runs a round's stops in parallel, so that dragonboat rebuilds its list of replicas once for many of them.
+// beginStops runs a pass's stops in parallel, so that dragonboat rebuilds its list of replicas once for many of them.
 func (s *IdleStopper) beginStops() {
 	if stops, leaders := s.stops, s.leaders; len(stops) > 0 {
 		s.stops, s.leaders = nil, false
@@ -210,7 +210,7 @@ func (s *IdleStopper) check(run *engine.Replica) {
 	}
 }
 
-// planStop adds a replica to the round's stops. The callback ifNeeded, unless nil, is called if the replica is used
+// planStop adds a replica to the pass's stops. The callback ifNeeded, unless nil, is called if the replica is used
 // meanwhile and keeps running.
 func (s *IdleStopper) planStop(run *engine.Replica, own peer.ShardReport, touched time.Duration, ifNeeded func()) {
 	early := max(2*s.idleTime(run.Shard), min(wakeCost, 2*s.cfg.ColdAfter))

@@ -119,7 +119,7 @@ func (rc *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// candidates returns the shards that one round checks. The argument seen is the catalog of the last round, or nil. If
+// candidates returns the shards that one pass checks. The argument seen is the catalog of the last pass, or nil. If
 // routine is true, the result also has the shards that run or have failed.
 func (rc *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []uint64) {
 	known := seen != nil && rc.summaries.OnIn(seen) == rc.summaries.OnIn(v)
@@ -153,7 +153,7 @@ func (rc *Reconciler) candidates(seen, v *catalog.View, routine bool) (shards []
 	return slices.Compact(shards)
 }
 
-// Revisit makes the next round check a shard. It does not block.
+// Revisit makes the next pass check a shard. It does not block.
 func (rc *Reconciler) Revisit(shard uint64) {
 	rc.mu.Lock()
 	rc.marked[shard] = true
@@ -162,7 +162,7 @@ func (rc *Reconciler) Revisit(shard uint64) {
 }
 
 // hasNoWork reports whether a shard already matches the catalog, and has no attempt under way or failed. That is true
-// of most shards in a round.
+// of most shards in a pass.
 func (rc *Reconciler) hasNoWork(p catalog.Placement) bool {
 	rc.mu.Lock()
 	quiet := rc.items[p.Shard] == nil

@@ -272,7 +272,7 @@ func (rc *Reconciler) addWitness(ctx context.Context, shard uint64, r catalog.Re
 			zap.Uint64("replica", uint64(r.ID)), zap.Uint64("on", r.HostID))
 	}
 	if rc.roster.Catalog().Version() == 0 {
-		return nil // The catalog is being formed, and the next round reports the witness.
+		return nil // The catalog is being formed, and the next pass reports the witness.
 	}
 	// The creation of a queue returns once the catalog has the report below. The leader's host may crash right
 	// afterwards. So first wait until the other full replica is in sync, and could take over as the leader.

@@ -45,7 +45,7 @@ func (t *Tracker) ReportOwnTo(run *engine.Replica, leader queue.ReplicaID) {
 	}
 }
 
-// ReportsFor returns a report for each of this host's reporting replicas whose leader is on the given host.
+// ReportsFor returns the durable index of each follower on this host whose leader is on the given host and needs it.
 func (t *Tracker) ReportsFor(hostID uint64) []peer.CopyReport {
 	var out []peer.CopyReport
 	for run := range t.engine.Replicas() {
