@@ -254,7 +254,7 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 	shellcheck .ci/release $(addprefix docs/deploy/debian/,postinst prerm postrm) \
 		cmd/tierq/internal/fleetdir/*.sh $(addprefix test/deploy/testdata/,ssh sudo systemctl)
 	$(GO) mod download
-	$(GO) test -count=1 -parallel=4 -tags deploy ./test/deploy
+	$(GO) test -count=1 -parallel=4 -tags deploy -v ./test/deploy
 
 ##@ Long runs
 
