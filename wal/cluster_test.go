@@ -3,6 +3,7 @@ package wal
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -29,20 +30,25 @@ func init() {
 
 // countSM counts its updates. It is an in-memory state machine, so a restart replays the log or takes a
 // snapshot file, and the count shows whether anything was lost.
-type countSM struct{ n uint64 }
+//
+// A command begins with a sequence number, or with 0 if it has none. A repeated number is not counted, because a
+// proposal that timed out may have been committed all the same.
+type countSM struct{ n, lastSeq uint64 }
 
 func newCountSM(uint64, uint64) sm.IStateMachine { return &countSM{} }
 
-func (c *countSM) Update(sm.Entry) (sm.Result, error) {
-	c.n++
+func (c *countSM) Update(e sm.Entry) (sm.Result, error) {
+	if seq := binary.LittleEndian.Uint64(e.Cmd); seq == 0 || seq > c.lastSeq {
+		c.n, c.lastSeq = c.n+1, max(seq, c.lastSeq)
+	}
 	return sm.Result{Value: c.n}, nil
 }
 func (c *countSM) Lookup(interface{}) (interface{}, error) { return c.n, nil }
 func (c *countSM) SaveSnapshot(w io.Writer, _ sm.ISnapshotFileCollection, _ <-chan struct{}) error {
-	return binary.Write(w, binary.LittleEndian, c.n)
+	return binary.Write(w, binary.LittleEndian, []uint64{c.n, c.lastSeq})
 }
 func (c *countSM) RecoverFromSnapshot(r io.Reader, _ []sm.SnapshotFile, _ <-chan struct{}) error {
-	return binary.Read(r, binary.LittleEndian, &c.n)
+	return errors.Join(binary.Read(r, binary.LittleEndian, &c.n), binary.Read(r, binary.LittleEndian, &c.lastSeq))
 }
 func (c *countSM) Close() error { return nil }
 
@@ -54,6 +60,7 @@ type cluster struct {
 	addrs  []string
 	hosts  []*dragonboat.NodeHost
 	create sm.CreateStateMachineFunc
+	seq    uint64 // the sequence number of the last call of propose
 }
 
 func newCluster(t testing.TB, dir string, n int, opts func(i int) Options) *cluster {
@@ -120,11 +127,14 @@ func (c *cluster) waitLeader(shard uint64, hosts ...int) uint64 {
 // propose proposes until one is accepted, and returns the count that it made.
 func (c *cluster) propose(shard uint64, i int) uint64 {
 	var res sm.Result
+	c.seq++
+	cmd := make([]byte, 100)
+	binary.LittleEndian.PutUint64(cmd, c.seq)
 	require.Eventually(c.t, func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
 		var err error
-		res, err = c.hosts[i].SyncPropose(ctx, c.hosts[i].GetNoOPSession(shard), make([]byte, 100))
+		res, err = c.hosts[i].SyncPropose(ctx, c.hosts[i].GetNoOPSession(shard), cmd)
 		return err == nil
 	}, 120*time.Second, 5*time.Millisecond)
 	return res.Value
@@ -195,7 +205,7 @@ func TestClusterOnOwnLog(t *testing.T) {
 	require.Positive(t, reports.Load())
 	counts := map[uint64]uint64{}
 	for _, s := range shards {
-		counts[s] = c.read(s, 0)
+		counts[s] = c.propose(s, 0) // A read could overtake a proposal of the load that has timed out.
 	}
 	for round := 0; round < 3; round++ {
 		i := round
