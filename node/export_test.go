@@ -244,8 +244,9 @@ func testExportsToAFullQueue(f *adminFleet) {
 	require.Len(f.t, f.stored("full.dead"), 38)
 }
 
-// testExportRing: a ring that got past the check, as two changes at once may. Messages go round a bounded number of times, only
-// when somebody has received them, and none is lost: in the end each lies where it died last, and can be drained.
+// testExportRing: a ring that got past the check, as two changes at once may. Messages go round a bounded number of
+// times, only when somebody has received them, and none is lost: in the end each lies where it died last, and can be
+// drained.
 func testExportRing(f *adminFleet) {
 	queues := []string{"ring.a", "ring.b"}
 	for i, name := range queues {

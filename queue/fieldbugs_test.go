@@ -31,7 +31,8 @@ func finishAll(t *testing.T, m *queuetest.Machine, g queue.GroupID, stamp queue.
 	require.Zero(t, m.Meta().Counters.Messages)
 }
 
-// A dedup id holds through consumption, reclaim, purge and restart, is not prolonged by a repeat, and ends with its window.
+// A dedup id holds through consumption, reclaim, purge and restart, is not prolonged by a repeat, and ends with its
+// window.
 func TestDedupOutlivesItsMessage(t *testing.T) {
 	m := queuetest.New(t)
 	g := create(t, m, "g", queue.Start{})
@@ -122,8 +123,8 @@ func TestSameSeqSameAddress(t *testing.T) {
 	m.RequireSame()
 }
 
-// A producer whose messages are all gone goes on after any pause: within its day its old seqs are known, and after that it
-// is forgotten and begins anywhere. A new epoch fences the old process.
+// A producer whose messages are all gone goes on after any pause: within its day its old seqs are known, and after that
+// it is forgotten and begins anywhere. A new epoch fences the old process.
 func TestQuietProducer(t *testing.T) {
 	const day = 24 * 3600 * 1000
 	m := queuetest.New(t)

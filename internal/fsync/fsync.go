@@ -1,5 +1,5 @@
-// Package fsync lets the fleet tests skip the frequent fsyncs. On a slow disk, those fsyncs alone could exceed Go's time
-// limit for a package's tests. No flag, key or variable of the product skips an fsync.
+// Package fsync lets the fleet tests skip the frequent fsyncs. On a slow disk, those fsyncs alone could exceed Go's
+// time limit for a package's tests. No flag, key or variable of the product skips an fsync.
 package fsync
 
 import "sync/atomic"

@@ -13,7 +13,8 @@ import (
 
 // These tests check a home for bugs that other queues have had. More such tests stand beside the rules that they cover.
 
-// After a purge leased messages do not come back, old receipts delete nothing newer, and what is sent later is redelivered.
+// After a purge leased messages do not come back, old receipts delete nothing newer, and what is sent later is
+// redelivered.
 func TestPurgeOfLeasedMessages(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		serving(t, r, queue.GroupConfig{LeaseMs: 2000, DelaysMs: []uint64{1}}, 3)
@@ -33,7 +34,8 @@ func TestPurgeOfLeasedMessages(t *testing.T) {
 	})
 }
 
-// Delayed messages are delivered once, never early, whoever is home when they fall due, and plain ones do not wait for them.
+// Delayed messages are delivered once, never early, whoever is home when they fall due, and plain ones do not wait for
+// them.
 func TestDelayedOverHomes(t *testing.T) {
 	two(t, func(t *testing.T, r *fakeRaft, ka, kb *Keeper) {
 		id := serving(t, r, queue.GroupConfig{}, 0)

@@ -8,8 +8,9 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 )
 
-// AddressBook knows the addresses of the hosts, from the catalog and from this host's list. The catalog is stale after the
-// whole fleet has moved, and the list after one host has. The catalog's address is used first. Safe for concurrent use.
+// AddressBook knows the addresses of the hosts, from the catalog and from this host's list. The catalog is stale after
+// the whole fleet has moved, and the list after one host has. The catalog's address is used first. Safe for concurrent
+// use.
 type AddressBook struct {
 	onRaftAddress func(hostID uint64, address string)
 

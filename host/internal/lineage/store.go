@@ -42,8 +42,8 @@ type Store struct {
 	told      map[uint64]*peerv1.Point // by host: what waits for Begin
 }
 
-// Open returns the store in a file's content, which is empty if there is no file. A damaged file gives an empty store and
-// an error: the other hosts then find the directory outdated.
+// Open returns the store in a file's content, which is empty if there is no file. A damaged file gives an empty store
+// and an error: the other hosts then find the directory outdated.
 func Open(file []byte, o Options) (b *Store, err error) {
 	b = &Store{o: o, news: make(chan struct{}, 1), told: make(map[uint64]*peerv1.Point)}
 	if len(file) > 0 {
