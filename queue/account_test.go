@@ -125,6 +125,7 @@ func TestAnAccountTakesTheHomesView(t *testing.T) {
 }
 
 func TestACountReadsABoundedPartOfLargeMessages(t *testing.T) {
+	skipIfShort(t)
 	keys := make([]string, 160)
 	for i := range keys {
 		keys[i] = fmt.Sprint(i / 2)

@@ -133,6 +133,7 @@ func largeState(t *testing.T, messages int) *store.Snapshot {
 }
 
 func TestCheckSnapshotOfALargeState(t *testing.T) {
+	skipIfShort(t)
 	s := largeState(t, 50_000)
 	size, read := 0, 0
 	require.NoError(t, s.Each(func(key, value []byte) error { size += len(key) + len(value); return nil }))

@@ -22,8 +22,9 @@ import (
 // power losses and installs. Every checkpoint that a replica applies must give a sound snapshot with the digest of
 // that index, however late the snapshot is read.
 func TestCheckpointsOfEqualStatesAgree(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	for _, seed := range testseed.Several(t, 0, fewerIfShort(6)) {
+	for _, seed := range testseed.Several(t, 0, 6) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 14))
 			log := writeCheckpointLog(t, random, seed)

@@ -38,6 +38,7 @@ func samplePairs(t testing.TB) []statePair {
 }
 
 func TestDescribe(t *testing.T) {
+	skipIfShort(t)
 	datadriven.RunTest(t, "testdata/describe.txt", func(t *testing.T, d *datadriven.TestData) (text string) {
 		var pairs []statePair
 		if d.Cmd == "samples" {

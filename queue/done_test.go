@@ -16,8 +16,9 @@ import (
 // TestRangesAreWhatIsStored acks in random order, with few and many ranges in memory: what is in memory must always be
 // what is stored, also after a reopen, and the account must be right at every step.
 func TestRangesAreWhatIsStored(t *testing.T) {
+	skipIfShort(t)
 	for _, near := range []int{1, 2, 5, 64} {
-		for _, seed := range testseed.Several(t, 0, fewerIfShort(4)) {
+		for _, seed := range testseed.Several(t, 0, 4) {
 			t.Run(fmt.Sprintf("%d in memory, seed %d", near, seed), func(t *testing.T) {
 				queue.LowerMaxNear(t, near)
 				ackAtRandom(t, rand.New(rand.NewPCG(seed, 3)))

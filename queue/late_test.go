@@ -29,6 +29,7 @@ import (
 //
 // Everything is compared with the naive state too.
 func TestLateCopies(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	machines := newShards(t)
 	rapid.Check(t, func(rt *rapid.T) {

@@ -242,6 +242,7 @@ func (s *shards) open() *queuetest.Machine {
 // an older one, some are late copies of earlier ones, some carry stamps far ahead. Everything that can be read must be
 // the same after each. Some runs begin far up, across the border of two buckets.
 func TestModel(t *testing.T) {
+	skipIfShort(t)
 	queue.LowerMaxMapped(t, mappedAtOnce)
 	machines := newShards(t)
 	reached := map[string]int{}

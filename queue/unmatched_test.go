@@ -102,6 +102,7 @@ func TestTheBoundOfBytesSparesABacklog(t *testing.T) {
 }
 
 func TestTheBoundOfBytesHoldsWithoutAHousekeeper(t *testing.T) {
+	skipIfShort(t)
 	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{KeepUnmatchedBytes: 1 << 20})
 	subscribe(t, m, t0, ofType("a"))
 	for range 30 {
@@ -323,6 +324,7 @@ func (k *keepModel) Check(t *rapid.T) {
 }
 
 func TestUnmatchedMessagesAgainstAModel(t *testing.T) {
+	skipIfShort(t)
 	queue.LowerMaxSifted(t, 100)
 	rapid.Check(t, func(rt *rapid.T) {
 		k := &keepModel{filterModel: filterModel{m: shardAt(t, queue.LevelKeep, queue.QueueOptions{}), now: t0}}

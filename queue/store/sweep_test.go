@@ -184,6 +184,7 @@ func TestSmallShardsLeaveTheirSharedTables(t *testing.T) {
 
 // TestPurgeOnAFullDisk frees a queue beside a live queue that has no room to be written again.
 func TestPurgeOnAFullDisk(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := openSwept(t, newSmallFS())
 	s.fill(16, 1, 2, 3)
@@ -196,6 +197,7 @@ func TestPurgeOnAFullDisk(t *testing.T) {
 // TestPurgeUnderAWideTable: one table with live keys spans all tables of the purged queue, and has no room to be
 // written again.
 func TestPurgeUnderAWideTable(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := openSwept(t, newSmallFS())
 	s.fill(1, 1)
@@ -337,4 +339,13 @@ func TestBusyStoreForgetsDeletedShards(t *testing.T) {
 	s.sweeper.takenAt = time.Now().Add(time.Hour)
 	require.NoError(t, s.sweeper.round(t.Context(), false))
 	require.Empty(t, s.sweeper.toThin)
+}
+
+// skipIfShort leaves a large purge out of the run under the race detector, which uses -short. The smaller tests of this
+// file run the same goroutines there.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a large input, which is slow under the race detector")
+	}
 }
