@@ -9,14 +9,15 @@ import (
 
 // TestCommandsAndFlagsAreKept finds every command of each release, and every flag with its type and default.
 func TestCommandsAndFlagsAreKept(t *testing.T) {
-	eachRelease(t, "", func(t *testing.T, p program) {
-		now := p.commands(t)
-		for _, line := range lines(t, p.release.path("commands.txt")) {
+	all := releases(t)
+	now := present(t, all[0]).commands(t) // The help is the same in each release's directory.
+	for _, r := range all {
+		for _, line := range lines(t, r.path("commands.txt")) {
 			if !slices.Contains(now, line) {
-				t.Errorf("the release has `%s`, this commit has not", line)
+				t.Errorf("release %s has `%s`, this commit has not", r, line)
 			}
 		}
-	})
+	}
 }
 
 var (
