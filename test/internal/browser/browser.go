@@ -31,16 +31,17 @@ func Lacks(t *testing.T, reason string) {
 	t.Skip(reason)
 }
 
-// Require returns the path of Chromium. Without Chromium, or under -short, it skips the test.
+// Require returns the path of Chromium. Without Chromium, or under -short, it skips the test. It prefers the
+// headless shell, which renders with the same engine but has no browser window to start and draw.
 func Require(t *testing.T) string {
 	t.Helper()
 	rig.NeedsProcesses(t)
-	for _, name := range []string{"chromium", "chromium-browser"} {
+	for _, name := range []string{"chromium-headless-shell", "chromium", "chromium-browser"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
 	}
-	Lacks(t, "neither chromium nor chromium-browser is on PATH")
+	Lacks(t, "PATH has none of chromium-headless-shell, chromium and chromium-browser")
 	return ""
 }
 
