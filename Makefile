@@ -163,7 +163,7 @@ RELEASE := $(lastword $(RELEASES))
 .PHONY: compat
 compat: compat-api compat-sdk ## what worked with each release still works: APIs, commands, data, a rolling upgrade
 	$(TEST_ALL) ./test/compat
-	for r in $(RELEASES); do $(MAKE) compat-upgrade RELEASE=$$r || exit 1; done
+	$(MAKE) fault NAME=upgrades
 
 .PHONY: compat-api
 compat-api: ## apidiff against the record of each release
@@ -179,9 +179,11 @@ compat-sdk: ## the names and programs of each release's Python and TypeScript (n
 WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && \
 	GO=$(GO) $(RELEASE_ENV) test/compat/build-release $(RELEASE) "$$release"
 
+# HEAVY=1 raises the load to that of the nightly run.
 .PHONY: compat-upgrade
 compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host while it is used (needs git history)
-	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/upgrade -args -release="$$release/tierq"
+	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/upgrade -args \
+		-release="$$release/tierq" $(if $(HEAVY),-heavy)
 
 .PHONY: compat-record
 compat-record: ## rewrite the records of RELEASE, by default the last, in test/compat/testdata (needs git history)
@@ -279,7 +281,7 @@ define ALL_FAULTS
 	@status=0; for args in 'fault -silent=200 -account-steps=400 -letters=10000' \
 		'drill -rare-drills -outages=0' sqs 'measure -failover=20 -rolling=200 -idle=1000'; do \
 		(set -x; $(TEST_ALL) -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
-			-seed=$(SEED)) || status=1; \
+			-heavy -seed=$(SEED)) || status=1; \
 	done; exit $$status
 	$(MAKE) histories SEED=$(SEED)
 endef
@@ -324,6 +326,11 @@ endef
 define fault.rolling
 	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
 	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
+endef
+
+## a live upgrade from each release, under a higher load than in CI (needs git history)
+define fault.upgrades
+	for r in $(RELEASES); do $(MAKE) compat-upgrade RELEASE=$$r HEAVY=1 || exit 1; done
 endef
 
 ## 100 queues through all layouts under load and kills, and the repair of dead hosts; on a quiet machine
@@ -506,7 +513,7 @@ ROUND_TRIP ?= 300ms
 HEALTHY_FOR ?= 10m
 ## degraded hosts; 35 minutes, as root (needs haproxy). ROW=Resume, SlowDisk, FarWitness or HealthyFleet picks one
 define measure.gray
-	@status=0; for args in 'fault -drills -gray-fault=$(FAULT_FOR)' \
+	@status=0; for args in 'fault -drills -heavy -gray-fault=$(FAULT_FOR)' \
 		'measure -gray-slow=$(SLOW_FOR) -gray-round-trip=$(ROUND_TRIP) -gray-healthy=$(HEALTHY_FOR)'; do \
 		(set -x; $(TEST_ALL) -count=1 -timeout=0 -parallel=1 -run 'Gray$(ROW)' -v ./test/$$args) || status=1; \
 	done; exit $$status

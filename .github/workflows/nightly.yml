@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [sim-soak, sim-check, soak, real-clock, fault, race-all, fuzz, steady, bench-check]
+        target: [sim-soak, sim-check, soak, real-clock, fault, upgrades, race-all, fuzz, steady, bench-check]
     runs-on: ubuntu-latest
     timeout-minutes: 360
     # The tests mount file systems and make network namespaces, as root on Debian.
@@ -26,6 +26,8 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The live upgrades build the releases.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update -qq && apt-get install -y -qq iproute2 e2fsprogs haproxy
       # The users' model gets half an hour, so that the soak fits into a job's six hours.

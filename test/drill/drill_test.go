@@ -328,11 +328,11 @@ type traffic struct {
 	stopConsumers func()
 }
 
-// dripEvery is the pace of a drill's publisher, drillLease how long its consumers may hold a message, in milliseconds.
-const (
-	dripEvery  = 4 * time.Millisecond
-	drillLease = 4000
-)
+// drillLease is how long a drill's consumers may hold a message, in milliseconds.
+const drillLease = 4000
+
+// dripRate is the number of messages a second that a drill's publisher sends.
+func dripRate() int { return rig.Size(80, 250) }
 
 // load creates a queue with a group and lets messages flow through it until finish.
 func (d *drilling) load(queue string, o *tierqv1.QueueOptions) *traffic {
@@ -346,7 +346,7 @@ func (d *drilling) load(queue string, o *tierqv1.QueueOptions) *traffic {
 	l.stopPublisher = drip(d.t, c, l.a, queue)
 	d.set("QUEUE", queue)
 	d.set("GROUP", "workers")
-	account.AwaitAcks(d.t, l.a, 100)
+	account.AwaitAcks(d.t, l.a, 2*dripRate()/5)
 	d.f.AwaitTwoCopies(queue)
 	return l
 }
@@ -354,8 +354,8 @@ func (d *drilling) load(queue string, o *tierqv1.QueueOptions) *traffic {
 // goesOn waits until more messages are published and acked.
 func (l *traffic) goesOn() {
 	l.d.t.Helper()
-	account.AwaitProgress(l.d.t, l.a, 50)
-	account.AwaitAcks(l.d.t, l.a, 50)
+	account.AwaitProgress(l.d.t, l.a, dripRate()/5)
+	account.AwaitAcks(l.d.t, l.a, dripRate()/5)
 }
 
 // finish ends the load, and checks the account: nothing that was acknowledged is lost.
@@ -378,7 +378,7 @@ func drip(t *testing.T, c *client.Client, a *account.Account, queue string) (sto
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tick := time.NewTicker(dripEvery)
+		tick := time.NewTicker(time.Second / time.Duration(dripRate()))
 		defer tick.Stop()
 		var answers sync.WaitGroup
 		defer answers.Wait()

@@ -38,7 +38,8 @@ var grayPlacements = [][]placement{{{1, 1}}, {{1, 2}}, {{2, 1}}, {{2, 2}}, {{1, 
 
 // TestFaultGrayResume hangs the disk of host 1, or cuts the link between hosts 1 and 2, under running users of each
 // kind. While the fault lasts, all users go on in all partitions, a group can be moved away from host 1, and the doctor
-// names the cause at every full host. Nothing that was acknowledged is lost.
+// names the cause at every full host. Nothing that was acknowledged is lost. Without -heavy, each layout gets one of
+// the two faults.
 func TestFaultGrayResume(t *testing.T) {
 	rig.NeedsProcesses(t)
 	if !rig.Flags.Drills {
@@ -47,10 +48,19 @@ func TestFaultGrayResume(t *testing.T) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skipf("needs a balancer: %v: install haproxy", err)
 	}
-	for _, full := range []int{2, 3} { // Four such fleets at once would starve each other on two cores.
-		t.Run(fmt.Sprint(full, " full"), func(t *testing.T) {
-			t.Run("hung disk", func(t *testing.T) { t.Parallel(); resumeBesideHungDisk(t, full) })
-			t.Run("cut link", func(t *testing.T) { t.Parallel(); resumeBesideCutLink(t, full) })
+	// Each round gives the number of full hosts for each fault. Four such fleets at once would starve each other on two
+	// cores.
+	rounds := []struct{ disk, link int }{{3, 2}, {2, 3}}
+	for i, full := range rounds[:rig.Size(1, len(rounds))] {
+		t.Run(fmt.Sprint("round ", i+1), func(t *testing.T) {
+			t.Run(fmt.Sprintf("hung disk, %d full", full.disk), func(t *testing.T) {
+				t.Parallel()
+				resumeBesideHungDisk(t, full.disk)
+			})
+			t.Run(fmt.Sprintf("cut link, %d full", full.link), func(t *testing.T) {
+				t.Parallel()
+				resumeBesideCutLink(t, full.link)
+			})
 		})
 	}
 }

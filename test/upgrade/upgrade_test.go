@@ -118,6 +118,9 @@ func (u *upgrade) oldCommand(args ...string) string {
 	return string(out)
 }
 
+// loadRate is the number of messages a second that each queue under load gets.
+func loadRate() int { return rig.Size(30, 100) }
+
 // loadQueue creates a queue, and publishes and consumes there until finish. The consumer also nacks and rejects.
 func (u *upgrade) loadQueue(name string) {
 	c, a := u.Client(client.Options{}), account.New()
@@ -126,7 +129,7 @@ func (u *upgrade) loadQueue(name string) {
 		LeaseMs: 10_000, MaxAttempts: 100, DelaysMs: []uint64{20},
 	}})
 	stopConsumer := account.Consume(u.Fleet, a, name, "workers", 1, account.Fickle(rig.Flags.Seed))
-	stopPublisher := account.PublishAt(u.T, c, a, name, 100)
+	stopPublisher := account.PublishAt(u.T, c, a, name, loadRate())
 	u.queues, u.books[name] = append(u.queues, name), a
 	u.ends = append(u.ends, func() {
 		stopPublisher()
@@ -136,7 +139,7 @@ func (u *upgrade) loadQueue(name string) {
 		totals := a.VerifyPart(u.T, name)
 		require.Zero(u.T, totals.Refused+totals.Unknown)
 	})
-	account.AwaitAcks(u.T, a, 50)
+	account.AwaitAcks(u.T, a, loadRate()/2)
 }
 
 // serveTenant moves a message through a new queue of the tenant that the release has made, beginning at h.
@@ -188,7 +191,7 @@ func (u *upgrade) takeOut(h *rig.Host) {
 		u.AwaitTwoCopies(name)
 	}
 	h.Stop()
-	account.AwaitAcksOfAll(u.T, u.books, 50)
+	account.AwaitAcksOfAll(u.T, u.books, loadRate()/2)
 }
 
 func (u *upgrade) bringBack(h *rig.Host, program string) {
@@ -199,7 +202,7 @@ func (u *upgrade) bringBack(h *rig.Host, program string) {
 			u.AwaitCaughtUp(full, name)
 		}
 	}
-	account.AwaitAcksOfAll(u.T, u.books, 50)
+	account.AwaitAcksOfAll(u.T, u.books, loadRate()/2)
 }
 
 // returnTooLate starts the release on a directory of the new level. The release must stop the replicas and leave their
@@ -218,7 +221,7 @@ func (u *upgrade) returnTooLate(h *rig.Host) {
 		}
 		return nil
 	})
-	account.AwaitAcksOfAll(u.T, u.books, 50)
+	account.AwaitAcksOfAll(u.T, u.books, loadRate()/2)
 	h.Stop()
 	u.bringBack(h, rig.Program(u.T))
 }
@@ -256,7 +259,7 @@ func (u *upgrade) returnAfterTheCatalog(h *rig.Host) {
 
 // staysAt checks the level after some seconds of load. A level never falls, so the check covers the time before.
 func (u *upgrade) staysAt(level int) {
-	account.AwaitAcksOfAll(u.T, u.books, 300)
+	account.AwaitAcksOfAll(u.T, u.books, 3*loadRate())
 	u.reaches(level)
 }
 

@@ -40,9 +40,9 @@ func TestUpgradeSleep(t *testing.T) {
 			require.Zero(t, u.Sleeping(), "what is tested is that nothing happens, for two idle times")
 		}
 	} else {
-		rig.Eventually(t, 3*rig.ReadyWithin, "all replicas sleep beside the release", allSleep)
+		rig.Eventually(t, 3*rig.ReadyWithin, "all replicas sleep beside the release", rig.Sparingly(allSleep))
 	}
 
 	upgrade(u.Hosts[2])
-	rig.Eventually(t, 3*rig.ReadyWithin, "all replicas sleep", allSleep)
+	rig.Eventually(t, 3*rig.ReadyWithin, "all replicas sleep", rig.Sparingly(allSleep))
 }

@@ -16,7 +16,7 @@ var Flags = struct {
 	Seed           uint64
 	Rounds         int
 	Drills, Keep   bool
-	Cooling        bool
+	Cooling, Heavy bool
 	Log, Release   string
 	program, other string
 }{Seed: 20260730, Rounds: 2, Log: "info"}
@@ -29,6 +29,8 @@ func Run(m *testing.M, parallel int) {
 		"rounds of kills in TestFaultKillLoop; the SQS tests make half as many")
 	flag.BoolVar(&Flags.Drills, "drills", false, "run every drill of the runbook, not only the three cheapest")
 	flag.BoolVar(&Flags.Cooling, "cooling", false, "partitions go cold after a second; for TestFaultOutage and TestSteady")
+	flag.BoolVar(&Flags.Heavy, "heavy", false,
+		"use the nightly sizes: a higher load in drills and upgrades, and each gray failure in each layout")
 	flag.BoolVar(&Flags.Keep, "keep", false, "keep data and logs of passed tests too")
 	flag.StringVar(&Flags.Log, "log", Flags.Log, "log level of the hosts")
 	flag.StringVar(&Flags.Release, "release", "", "the release's binary")
@@ -44,6 +46,14 @@ func Run(m *testing.M, parallel int) {
 func NeedsProcesses(t *testing.T) {
 	t.Helper()
 	testtier.Integration(t, "processes")
+}
+
+// Size returns light, or heavy under -heavy. The hosts' CPU time grows with their load, and it bounds how fast CI runs.
+func Size(light, heavy int) int {
+	if Flags.Heavy {
+		return heavy
+	}
+	return light
 }
 
 // NewRand returns the test's own random numbers, and prints how to repeat them.
