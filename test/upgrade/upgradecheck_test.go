@@ -167,7 +167,7 @@ func (m mixed) requireNoAlarm(r *tierqv1.CheckRound) {
 
 // awaitRound waits for a round that nobody asked for. The lead is kept from the release, whose rounds are rare or none.
 func (m mixed) awaitRound(queue, verdict string, after time.Time) (r *tierqv1.CheckRound) {
-	rig.Eventually(m.T, 3*rig.ReadyWithin, "a scheduled round of "+queue+" is "+verdict, rig.Sparingly(func() error {
+	rig.Eventually(m.T, 3*rig.ReadyWithin, "a scheduled round of "+queue+" is "+verdict, func() error {
 		status, err := m.c.CheckStatus(m.T.Context(), queue, 0)
 		if err != nil {
 			return err
@@ -179,6 +179,6 @@ func (m mixed) awaitRound(queue, verdict string, after time.Time) (r *tierqv1.Ch
 			_ = m.c.MoveLeader(m.T.Context(), status.Shard, m.Other(m.old).ID)
 		}
 		return fmt.Errorf("the last round is %v", r)
-	}))
+	})
 	return r
 }
