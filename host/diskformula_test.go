@@ -35,8 +35,6 @@ func TestDiskFormula(t *testing.T) {
 	defaults.EnsureDefaults()
 	backlogOf := func(diskGiB float64) string {
 		bound := storage.NewLogBound(0, uint64(diskGiB*gib))
-		files := 2*int64(bound) + 4*bound.SegmentBytes() // as much garbage as entries, and four empty segments
-		require.GreaterOrEqual(t, factors[1]*float64(bound), float64(files+storage.FullReserveBytes))
 		rest := diskGiB*gib - factors[1]*float64(bound) - float64(defaults.LowSpaceBytes)
 		return fmt.Sprintf("%.1f", rest/factors[0]/gib)
 	}

@@ -129,7 +129,7 @@ func testFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
 	}
 	require.Greater(t, l.writer.engine.RaftLog().Sizes().LiveBytes, int64(11<<20), "a held log is not cut")
 	l.publish(1, 1<<20)
-	require.ErrorIs(t, state().Refused, logpin.ErrSpace)
+	require.ErrorContains(t, state().Refused, "no room for a longer log")
 	awaitLogBelow(t, l.writer, bound/4)
 }
 

@@ -90,7 +90,7 @@ func (b *AddressBook) HostAt(address string) (hostID uint64, ok bool) {
 // OnlyHostAt returns the host that is looked for at a Raft address. ok is false if there is none, or more than one, as
 // while a new host has the address of the host that it replaces.
 func (b *AddressBook) OnlyHostAt(address string) (hostID uint64, ok bool) {
-	for _, id := range b.Others(0) {
+	for _, id := range b.others(0) {
 		if raft, _, _ := b.Addresses(id); raft != address {
 			continue
 		}
@@ -127,8 +127,8 @@ func (b *AddressBook) flip(hostID uint64) {
 	}
 }
 
-// Others returns the ids of all hosts but one, in order.
-func (b *AddressBook) Others(but uint64) []uint64 {
+// others returns the ids of all hosts but one, in order.
+func (b *AddressBook) others(but uint64) []uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all := make(map[uint64]bool)

@@ -39,7 +39,7 @@ func TestAddressBook(t *testing.T) {
 	at(2, "c:1", "c:2")
 	b.flip(3)
 	at(3, "d:1", "d:2")
-	require.Equal(t, []uint64{2, 3}, b.Others(1))
+	require.Equal(t, []uint64{2, 3}, b.others(1))
 }
 
 func TestSharedAddressNamesNoHost(t *testing.T) {

@@ -58,7 +58,7 @@ func (c *Cache) Self() uint64 { return c.o.Self }
 func (c *Cache) Book() *AddressBook { return c.o.Book }
 
 // Others returns the ids of the other hosts of the catalog and of the list, in order.
-func (c *Cache) Others() []uint64 { return c.o.Book.Others(c.o.Self) }
+func (c *Cache) Others() []uint64 { return c.o.Book.others(c.o.Self) }
 
 // FleetName returns the fleet's id as text, or "" while this host knows no fleet.
 func (c *Cache) FleetName() string { return c.o.Identity.Fleet() }

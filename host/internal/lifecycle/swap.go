@@ -267,7 +267,7 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	if err != nil || log.Log == nil {
 		return nil // If the shard does not open, the state machine reports that.
 	}
-	a, marked, err := StoredAnchor(shard)
+	a, marked, err := storedAnchor(shard)
 	if err != nil {
 		r.Log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
 			zap.Uint64("shard", key.Shard), zap.Error(err))
@@ -281,10 +281,10 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	return shard.ClearMark()
 }
 
-// StoredAnchor returns the snapshot metadata that an unfinished swap has left in the store. The state of such a swap is
+// storedAnchor returns the snapshot metadata that an unfinished swap has left in the store. The state of such a swap is
 // in the store, but its snapshot record may be missing from the Raft log. The second result is false if no swap is
 // unfinished, or if the metadata cannot be used.
-func StoredAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
+func storedAnchor(shard *store.Shard) (a Anchor, marked bool, err error) {
 	mark, found, err := shard.Mark()
 	if !found || err != nil {
 		return a, false, err

@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/engine"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
 )
 
 func TestGoldenAnchor(t *testing.T) {
@@ -57,6 +58,22 @@ func TestAnchorAdmits(t *testing.T) {
 			require.Equal(t, slices.Contains(want, id), got, "replica %d, born %s", id, birth)
 		}
 	}
+}
+
+func TestStoredAnchorNeedsItsState(t *testing.T) {
+	st, err := store.Open(t.TempDir(), store.Options{})
+	require.NoError(t, err)
+	defer st.Close()
+	shard, err := st.Shard(7)
+	require.NoError(t, err)
+	stage, err := shard.Stage()
+	require.NoError(t, err)
+	stage.SetMark(sampleAnchor().Encode())
+	require.NoError(t, stage.Merge(nil))
+
+	_, marked, err := storedAnchor(shard)
+	require.ErrorContains(t, err, "the state at index 0")
+	require.False(t, marked, "a mark without its state must not replace the log")
 }
 
 func sampleAnchor() Anchor {

@@ -180,7 +180,7 @@ const scanBytes = 4 << 20
 func (l AnchoredLog) Pending(state *store.Shard) (Anchor, bool) {
 	// The error means that the swap's metadata in the store are unusable. A replica's start ignores such metadata, and
 	// so does this method.
-	a, marked, _ := StoredAnchor(state)
+	a, marked, _ := storedAnchor(state)
 	if !marked {
 		return Anchor{}, false
 	}

@@ -19,17 +19,17 @@ import (
 
 // The bounds of a hold.
 const (
-	MaxStall    = 30 * time.Second
-	MaxHeld     = 8
-	MaxLogBytes = 1 << 30
+	maxStall    = 30 * time.Second
+	maxHeld     = 8
+	maxLogBytes = 1 << 30
 )
 
 // The reasons for a refusal.
 var (
-	ErrStalled = fmt.Errorf("the fetch made no progress for %v", MaxStall)
-	ErrTooMany = fmt.Errorf("the host already holds %d logs", MaxHeld)
-	ErrLogSize = errors.New("the held log grew by more than 1 GiB: raise catch_up.bytes_per_second")
-	ErrSpace   = errors.New("the disk, or max_log_bytes, has no room for a longer log")
+	errStalled = fmt.Errorf("the fetch made no progress for %v", maxStall)
+	errTooMany = fmt.Errorf("the host already holds %d logs", maxHeld)
+	errLogSize = errors.New("the held log grew by more than 1 GiB: raise catch_up.bytes_per_second")
+	errSpace   = errors.New("the disk, or max_log_bytes, has no room for a longer log")
 	ErrGivenUp = errors.New("the replica has given up")
 )
 
@@ -122,8 +122,8 @@ func (t *Table) Update(fetches []Fetch, spareBytes uint64, now time.Time) (chang
 		switch {
 		case e.First == 0 && now.Sub(e.reportedAt) >= t.Lapse:
 			delete(t.entries, key)
-		case e.Refused == nil && now.Sub(e.movedAt) >= MaxStall:
-			e.refuse(ErrStalled)
+		case e.Refused == nil && now.Sub(e.movedAt) >= maxStall:
+			e.refuse(errStalled)
 			changed[key] = e.State
 		}
 	}
@@ -142,14 +142,14 @@ func (e *entry) follow(f Fetch, held int, spareBytes uint64, now time.Time) {
 	case f.GivenUp:
 		e.refuse(ErrGivenUp)
 	case e.Refused != nil || f.Waiting:
-	case !e.Held && held >= MaxHeld:
-		e.refuse(ErrTooMany)
+	case !e.Held && held >= maxHeld:
+		e.refuse(errTooMany)
 	case !e.Held:
 		e.Held, e.From, e.logBytes = true, f.Applied, f.LogBytes
-	case grown > MaxLogBytes:
-		e.refuse(ErrLogSize)
+	case grown > maxLogBytes:
+		e.refuse(errLogSize)
 	case grown > spareBytes:
-		e.refuse(ErrSpace)
+		e.refuse(errSpace)
 	}
 }
 

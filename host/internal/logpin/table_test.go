@@ -53,10 +53,10 @@ func TestHoldIsBounded(t *testing.T) {
 		seconds uint64
 		want    error
 	}{
-		"no answer":   {func(uint64) []Fetch { return nil }, plenty, 30, ErrStalled},
-		"no progress": {func(uint64) []Fetch { return []Fetch{{Key: member}} }, plenty, 30, ErrStalled},
-		"log size":    {growing, plenty, 1025, ErrLogSize},
-		"space":       {growing, 5 << 20, 6, ErrSpace},
+		"no answer":   {func(uint64) []Fetch { return nil }, plenty, 30, errStalled},
+		"no progress": {func(uint64) []Fetch { return []Fetch{{Key: member}} }, plenty, 30, errStalled},
+		"log size":    {growing, plenty, 1025, errLogSize},
+		"space":       {growing, 5 << 20, 6, errSpace},
 		"given up":    {func(s uint64) []Fetch { return []Fetch{{Key: member, GivenUp: s > 2}} }, plenty, 3, ErrGivenUp},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,10 +76,10 @@ func growing(s uint64) []Fetch { return []Fetch{{Key: member, Steps: s, LogBytes
 
 func TestOnlyRunningFetchesCountTowardsTheLimit(t *testing.T) {
 	var others []Fetch
-	for shard := range uint64(MaxHeld) {
+	for shard := range uint64(maxHeld) {
 		others = append(others, Fetch{Key: Key{Shard: 10 + shard}})
 	}
-	for ended, want := range []error{ErrTooMany, nil} {
+	for ended, want := range []error{errTooMany, nil} {
 		l := newLeader()
 		l.second(plenty, others...)
 		require.Equal(t, want, l.second(plenty, append([]Fetch{{Key: member}}, others[ended:]...)...).Refused)

@@ -22,7 +22,7 @@ import (
 const (
 	// The reserve is a file that the host deletes to be able to start on a full disk. These are its largest sizes on a
 	// full host and on a witness host.
-	FullReserveBytes    = 128 << 20
+	fullReserveBytes    = 128 << 20
 	witnessReserveBytes = 16 << 20
 	// If the disk has at least roomyBytes free, the host creates the reserve only after it has run for reserveDelay. A
 	// host that runs only briefly on such a disk needs no reserve.
@@ -56,7 +56,7 @@ func (d *Disk) Usage() (diskspace.Usage, error) {
 }
 
 func (d *Disk) reserve() diskspace.Reserve {
-	r := diskspace.Reserve{Path: filepath.Join(d.DataDir, datadir.ReserveFile), MaxBytes: FullReserveBytes}
+	r := diskspace.Reserve{Path: filepath.Join(d.DataDir, datadir.ReserveFile), MaxBytes: fullReserveBytes}
 	if d.opts.Role == catalog.HostWitness {
 		r.MaxBytes = witnessReserveBytes
 	}
@@ -116,7 +116,7 @@ func ExplainFullDisk(err error, dir string) error {
 		return fmt.Errorf("%w: %s", err, lackOfInodes(u))
 	}
 	return fmt.Errorf("%w: the disk is full and no reserve is left: free or add %d MiB, and delete nothing in the "+
-		"data directory", err, FullReserveBytes>>20)
+		"data directory", err, fullReserveBytes>>20)
 }
 
 func lackOfInodes(u diskspace.Usage) string {

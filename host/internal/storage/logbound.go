@@ -24,8 +24,8 @@ func NewLogBound(configured, diskBytes uint64) LogBound {
 	return LogBound(max(LeastLogBytes, min(defaultLogBytes, diskBytes/defaultLogShare)))
 }
 
-// SegmentBytes returns the size of the log's files: a power of two that is about a sixteenth of the limit.
-func (b LogBound) SegmentBytes() int64 {
+// segmentBytes returns the size of the log's files: a power of two that is about a sixteenth of the limit.
+func (b LogBound) segmentBytes() int64 {
 	return min(max(int64(1)<<(bits.Len64(uint64(b/16))-1), 1<<20), 64<<20)
 }
 

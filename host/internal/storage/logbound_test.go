@@ -1,6 +1,9 @@
 package storage
 
 import (
+	"os"
+	"regexp"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +20,28 @@ func TestLogBoundFollowsTheDisk(t *testing.T) {
 	} {
 		b := NewLogBound(c.configured, c.disk)
 		require.EqualValues(t, c.bound, b, "%+v", c)
-		require.EqualValues(t, c.segment, b.SegmentBytes(), "%+v", c)
+		require.EqualValues(t, c.segment, b.segmentBytes(), "%+v", c)
+	}
+}
+
+// The manual's formula for the size of a disk multiplies max_log_bytes by a factor. For each disk of the manual's
+// table, the product must cover the log's files and the reserve.
+func TestManualLeavesRoomForLogAndReserve(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/operate/resources.md")
+	require.NoError(t, err)
+	numbers := func(pattern string) (all []int64) {
+		for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(page, -1) {
+			n, err := strconv.ParseInt(string(match[1]), 10, 64)
+			require.NoError(t, err)
+			all = append(all, n)
+		}
+		require.NotEmpty(t, all, "the page lacks %s", pattern)
+		return all
+	}
+	factor := numbers(`\+ (\d+) × max_log_bytes`)[0]
+	for _, diskGiB := range numbers(`(?m)^\| (\d+) GiB[^|]* \| \d+ MiB \|`) {
+		bound := NewLogBound(0, uint64(diskGiB)<<30)
+		files := 2*int64(bound) + 4*bound.segmentBytes() // as much garbage as entries, and four empty segments
+		require.GreaterOrEqual(t, factor*int64(bound), files+fullReserveBytes, "a disk of %d GiB", diskGiB)
 	}
 }

@@ -49,7 +49,7 @@ type logRecovery struct {
 // OpenEngine opens the engine on a Raft log that is intact, or on an empty log if the other hosts can rebuild all
 // replicas. It adds the hooks that concern the disk.
 func (s *Storage) OpenEngine(e *engine.Engine, hooks engine.Hooks, peers *peer.Peers, joiner *bootstrap.Joiner) error {
-	hooks.SegmentBytes, hooks.OnSpace, hooks.OnDamage = s.Disk.LogBound().SegmentBytes(), s.Disk.onSpace, s.suspectLog
+	hooks.SegmentBytes, hooks.OnSpace, hooks.OnDamage = s.Disk.LogBound().segmentBytes(), s.Disk.onSpace, s.suspectLog
 	hooks.DiskFailed = s.crash.DiskFailed
 	r := logRecovery{Storage: s, engine: e, peers: peers, joiner: joiner}
 	return r.open(hooks)

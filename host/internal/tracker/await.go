@@ -29,12 +29,12 @@ func (t *Tracker) InSync(shard uint64) int {
 	all := t.standings.Of(shard)
 	if all.AnyQuarantined() {
 		if own, _ := t.engine.SelfReplica(shard); all.Of(own).Quarantined {
-			return t.FollowersInSync(shard)
+			return t.followersInSync(shard)
 		}
 	} else if !t.countsByReports(p) {
 		return 2
 	}
-	return 1 + t.FollowersInSync(shard)
+	return 1 + t.followersInSync(shard)
 }
 
 // AwaitInSync returns the same as InSync, but first waits up to a second for the first reports of a new shard's other

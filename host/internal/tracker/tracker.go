@@ -340,10 +340,10 @@ func (t *Tracker) expire(shard, term, index uint64, since time.Time) {
 	s.signalLocked()
 }
 
-// FollowersInSync counts the full followers that could lead if this host were lost: they are in sync, and have every
+// followersInSync counts the full followers that could lead if this host were lost: they are in sync, and have every
 // entry that the witness has. A follower that was away counts again once it has the entries that went to the witness
 // during its absence.
-func (t *Tracker) FollowersInSync(shard uint64) (n int) {
+func (t *Tracker) followersInSync(shard uint64) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s, ok := t.shards[shard]; ok {

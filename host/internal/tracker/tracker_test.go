@@ -84,29 +84,29 @@ func TestCopiesLeaveAndReturn(t *testing.T) {
 		c.OnReport(2, peer.CopyReport{Shard: copyShard, Replica: 2, Durable: durable, Term: 1, Applied: applied}, 1, leaderApplied)
 	}
 	report(10, 9, 10)
-	require.Zero(t, c.FollowersInSync(copyShard), "it has not applied what was committed when it was first heard of")
+	require.Zero(t, c.followersInSync(copyShard), "it has not applied what was committed when it was first heard of")
 	report(11, 10, 20)
-	require.Equal(t, 1, c.FollowersInSync(copyShard), "the mark is the one of the first report")
+	require.Equal(t, 1, c.followersInSync(copyShard), "the mark is the one of the first report")
 
 	c.OnDisconnect(2)
-	require.Zero(t, c.FollowersInSync(copyShard))
+	require.Zero(t, c.followersInSync(copyShard))
 	have, may := look(c, 1, 5)
 	require.Zero(t, have, "a host that cannot be asked does not count, whatever it once said")
 	require.Zero(t, may)
 	report(30, 25, 30)
-	require.Zero(t, c.FollowersInSync(copyShard))
+	require.Zero(t, c.followersInSync(copyShard))
 	report(31, 30, 40)
-	require.Equal(t, 1, c.FollowersInSync(copyShard))
+	require.Equal(t, 1, c.followersInSync(copyShard))
 
 	c.expire(copyShard, 1, 32, time.Now().Add(-time.Hour))
-	require.Equal(t, 1, c.FollowersInSync(copyShard), "it has just made progress")
+	require.Equal(t, 1, c.followersInSync(copyShard), "it has just made progress")
 	c.mu.Lock()
 	c.shards[copyShard].replicas[2].at = time.Now().Add(-2 * CopyTimeout)
 	c.mu.Unlock()
 	c.expire(copyShard, 1, 31, time.Now().Add(-time.Hour))
-	require.Equal(t, 1, c.FollowersInSync(copyShard), "nothing waits for it")
+	require.Equal(t, 1, c.followersInSync(copyShard), "nothing waits for it")
 	c.expire(copyShard, 1, 32, time.Now().Add(-time.Hour))
-	require.Zero(t, c.FollowersInSync(copyShard), "no progress for copyTimeout on an entry that waits")
+	require.Zero(t, c.followersInSync(copyShard), "no progress for copyTimeout on an entry that waits")
 }
 
 func TestCopiesOfOtherHostsAreTheirOwn(t *testing.T) {
@@ -138,11 +138,11 @@ func TestInSyncInANewTerm(t *testing.T) {
 	shard := catalog.FirstQueueShard
 	require.True(t, h.tracker.TrySendToWitness(shard, 1, 100))
 	h.tracker.OnReport(2, peer.CopyReport{Shard: shard, Replica: 2, Durable: 50, Term: 1, Applied: 50}, 1, 50)
-	require.Zero(t, h.tracker.FollowersInSync(shard))
+	require.Zero(t, h.tracker.followersInSync(shard))
 	require.True(t, h.tracker.TrySendToWitness(shard, 2, 50))
-	require.Equal(t, 1, h.tracker.FollowersInSync(shard))
+	require.Equal(t, 1, h.tracker.followersInSync(shard))
 	require.False(t, h.tracker.TrySendToWitness(shard, 1, 100), "a late message of the old term waits like any other")
-	require.Equal(t, 1, h.tracker.FollowersInSync(shard))
+	require.Equal(t, 1, h.tracker.followersInSync(shard))
 }
 
 // TestWitnessWaitsForEveryReplicaInSync: a replica that is being added may be ahead of the one that votes.
@@ -164,7 +164,7 @@ func TestWitnessWaitsForQuarantinedReplica(t *testing.T) {
 	c.SetStandings(map[uint64]quarantine.Shard{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
 	c.OnReport(5, peer.CopyReport{Shard: 2, Replica: 5, Durable: 9, Term: 1, Applied: 9}, 1, 9)
 	have, may, _ := c.count(2, 1, 9, false)
-	require.Zero(t, have+may+c.FollowersInSync(2))
+	require.Zero(t, have+may+c.followersInSync(2))
 	require.True(t, c.TrySendToWitness(2, 1, 9))
 	require.False(t, c.TrySendToWitness(2, 1, 10), "the replica must be able to lead after a release")
 }

@@ -102,11 +102,12 @@ func TestWitnessWaitsForTheOtherFullReplica(t *testing.T) {
 	require.Len(t, conn.lasts(), 5, "and is told at once from then on")
 
 	h.tracker.OnReport(2, peer.CopyReport{Shard: shard, Replica: 2, Durable: 15, Term: 1, Applied: 15}, 1, 15)
-	require.Zero(t, h.tracker.FollowersInSync(shard), "what comes back may not lead before it has what the witness was told without it")
+	require.Equal(t, 1, h.tracker.InSync(shard),
+		"what comes back may not lead before it has what the witness was told without it")
 	send(hosttest.Replicate(shard, 3, 16, 1))
 	require.Len(t, conn.lasts(), 5, "but the witness waits for it again")
 	report(16)
-	require.Equal(t, 1, h.tracker.FollowersInSync(shard))
+	require.Equal(t, 2, h.tracker.InSync(shard))
 }
 
 // A witness that got an entry before the leader's disk would refuse its vote to that leader after a power loss.
