@@ -161,14 +161,23 @@ func drillDiskLow(d *drilling) {
 	f.Command(leader, "tenant", "put", "acme")
 	f.Command(leader, "queue", "create", "hoard", "--tenant", "acme")
 	hoarder := f.Client(client.Options{Tenant: "acme", PublishTimeout: 2 * time.Second})
-	stored := rig.FillWithMessages(d.t, hoarder, 64<<10, 100*time.Millisecond, "hoard")
-	d.say("tenant acme has published %d messages of 64 KiB that nobody takes", stored["hoard"])
-	// Both disks hold the same messages, but one of them may be the first at its line.
-	if page, err := leader.Get("/metrics"); err == nil && !strings.Contains(string(page), "tierq_disk_low 1\n") {
-		leader = f.Other(leader)
-		d.at(leader)
+	// Either disk may be the first at its line. A host can also free a few MiB just after the last refused publish, so
+	// the tenant keeps publishing until a host shows the alert's metric.
+	var low *rig.Host
+	stored := 0
+	for low == nil {
+		n := rig.FillWithMessages(d.t, hoarder, 64<<10, 100*time.Millisecond, "hoard")["hoard"]
+		stored += n
+		for _, h := range f.Full() {
+			if page, err := h.Get("/metrics"); err == nil && strings.Contains(string(page), "tierq_disk_low 1\n") {
+				low = h
+			}
+		}
+		require.True(d.t, low != nil || n > 0, "publishes are refused, but no host shows tierq_disk_low 1")
 	}
-	d.awaitMetric(leader, "tierq_disk_low 1")
+	d.say("tenant acme has published %d messages of 64 KiB that nobody takes", stored)
+	d.say("host %d shows tierq_disk_low 1", low.ID)
+	d.at(low)
 	d.set("TENANT", "acme")
 	d.set("QUEUE", "hoard")
 	require.Regexp(d.t, `TENANT +QUEUE +BYTES.*\nacme +hoard `, d.do("look"))
