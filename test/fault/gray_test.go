@@ -120,9 +120,12 @@ func startGrayFleet(f *rig.Fleet) *grayFleet {
 		}
 		g.queues = append(g.queues, g.byKind[kind.name]...)
 	}
-	g.moved = newGrayQueue(f, userKind{"moved", goUsers(f).start}, placement{leader: 2, home: 1})
-	g.queues = append(g.queues, g.moved)
 	require.NoError(f.T, forEachQueue(g.queues, func(q *grayQueue) error { return q.create(g.admin) }))
+	// This queue's leader must stay on host 2, because a home that is cut off from its leader is replaced. The fleet
+	// balances leaders in the order of their shards, so the queue is created last.
+	g.moved = newGrayQueue(f, userKind{"moved", goUsers(f).start}, placement{leader: 2, home: 1})
+	require.NoError(f.T, g.moved.create(g.admin))
+	g.queues = append(g.queues, g.moved)
 	for _, q := range g.queues {
 		q.kind.start(q)
 	}
