@@ -6,8 +6,8 @@
 // leader. The [Scheduler] starts the replicas that nobody calls: those with a due time, and those that lag. Both slow
 // down when the host is overloaded.
 //
-// Every start of a replica passes the Waker, also on a host without cold replicas. Package reconcile decides when a
-// replica stops.
+// Every start of a replica passes the Waker, also on a host without cold replicas. The exception is the restart that
+// ends a swap. Package reconcile decides when a replica stops.
 //
 // DESIGN.md has the rules and their reasons.
 package coldstart

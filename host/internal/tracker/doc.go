@@ -1,5 +1,5 @@
-// Package tracker tracks which full replicas have an entry on disk, so that a publish is acknowledged only with two
-// copies.
+// Package tracker tracks which full replicas have an entry on disk, so that a publish waits for a second copy while a
+// follower is in sync.
 //
 // Raft's commit is not enough for that. In a shard of two full replicas and a witness, the leader and the witness are a
 // quorum, and the witness stores no message bodies. So each full follower reports its durable index to the leader's
