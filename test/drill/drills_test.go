@@ -39,6 +39,17 @@ func (d *drilling) awaitMetric(h *rig.Host, line string) {
 	d.say("host %d shows %s", h.ID, line)
 }
 
+// metrics returns a host's metrics page. It waits for an answer, so that a slow host does not seem to lack a metric.
+func (d *drilling) metrics(h *rig.Host) string {
+	d.t.Helper()
+	var page []byte
+	rig.Eventually(d.t, rig.ReadyWithin, "the host serves its metrics", func() (err error) {
+		page, err = h.Get("/metrics")
+		return err
+	})
+	return string(page)
+}
+
 // awaitState waits for a quorum state of the drill's queue.
 func (d *drilling) awaitState(h *rig.Host, state int) {
 	d.t.Helper()
@@ -169,7 +180,7 @@ func drillDiskLow(d *drilling) {
 		n := rig.FillWithMessages(d.t, hoarder, 64<<10, 100*time.Millisecond, "hoard")["hoard"]
 		stored += n
 		for _, h := range f.Full() {
-			if page, err := h.Get("/metrics"); err == nil && strings.Contains(string(page), "tierq_disk_low 1\n") {
+			if strings.Contains(d.metrics(h), "tierq_disk_low 1\n") {
 				low = h
 			}
 		}
