@@ -93,11 +93,24 @@ func lookAt(f *rig.Fleet, addrs, line string) rig.Outcome {
 	return r
 }
 
-// awaitLook repeats a command until it prints a pattern, or no longer does.
+// awaitLook repeats a command at host 1 until it prints a pattern, or no longer does.
 func awaitLook(f *rig.Fleet, line, pattern string, printed bool) {
 	f.T.Helper()
+	awaitLookAt(f, f.Host(1), line, pattern, printed)
+}
+
+// awaitCut waits until the status of both full hosts names a cut port. Each host times the silence on a link itself, so
+// one host may name the cut before the other does.
+func awaitCut(f *rig.Fleet, pattern string) {
+	f.T.Helper()
+	awaitLookAt(f, f.Host(1), "status", pattern, true)
+	awaitLookAt(f, f.Host(2), "status", pattern, true)
+}
+
+func awaitLookAt(f *rig.Fleet, h *rig.Host, line, pattern string, printed bool) {
+	f.T.Helper()
 	rig.Eventually(f.T, rig.ReadyWithin, fmt.Sprintf("tierq %s prints %q: %v", line, pattern, printed), func() error {
-		r := rig.CLI(f.T, 2*time.Minute, nil, append(strings.Fields(line), "--addr", f.Host(1).API)...)
+		r := rig.CLI(f.T, 2*time.Minute, nil, append(strings.Fields(line), "--addr", h.API)...)
 		if out := r.Stdout + r.Stderr; regexp.MustCompile(pattern).MatchString(out) != printed {
 			return fmt.Errorf("it prints %.2000s", out)
 		}
@@ -201,7 +214,7 @@ func TestFaultLooks(t *testing.T) {
 
 	t.Log("the peer port of host 2 is cut")
 	listenElsewhere(f, two, "peer")
-	awaitLook(f, "status", `host 2: calls of hosts 1, 3 do not arrive at its peer port`, true)
+	awaitCut(f, `host 2: calls of hosts 1, 3 do not arrive at its peer port`)
 	doctor(`ports +warn +host 2 .*listen.peer`)
 	all()
 	for _, line := range append(looks, "doctor") {
@@ -210,7 +223,7 @@ func TestFaultLooks(t *testing.T) {
 
 	t.Log("the Raft port of host 2 is cut")
 	listenElsewhere(f, two, "raft")
-	awaitLook(f, "status", `host 2: full host has no vote`, true)
+	awaitCut(f, `host 2: full host has no vote`)
 	awaitLook(f, "doctor", `leader +fail`, false)
 	doctor(`ports +warn +host 2 +full host has no vote.*listen.raft`, `copies +warn +q0/0 +only 1 disk`)
 	all()
@@ -219,7 +232,7 @@ func TestFaultLooks(t *testing.T) {
 
 	t.Log("the Raft port of the witness is cut")
 	listenElsewhere(f, witness, "raft")
-	awaitLook(f, "status", `host 3: witness host has no vote`, true)
+	awaitCut(f, `host 3: witness host has no vote`)
 	doctor(`ports +warn +host 3 +witness host has no vote.*listen.raft`, `next-loss +warn +q0/0 +if host 1 stops`)
 	all()
 	page, err := f.Host(1).Get("/metrics")
