@@ -25,7 +25,8 @@ func adviseCommandsCutShort(a *advising) {
 	a.do(line)
 	a.returnsTo(before)
 
-	put := a.holds("tierq tenant put $T "+baseQuotas+" --max-queues 4321", "ListTenants", 2)
+	raised := strings.Replace(baseQuotas, "--max-queues 100 ", "--max-queues 4321 ", 1)
+	put := a.holds("tierq tenant put $T "+raised, "ListTenants", 2)
 	require.Contains(a.t, a.looks(put.cancel().failure(), "putTenant: tenant list"), "4321")
 
 	a.do("tierq queue create $Q")
