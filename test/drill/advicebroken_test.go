@@ -63,7 +63,7 @@ func adviseOnHostsDown(a *advising) {
 	second.Kill()
 	a.looks(a.console("refuses publishes"), "quorumReadOnly: status")
 	a.do("tierq queue configure $Q --durability available")
-	a.looks(a.console("^[^;]*down or behind$"), "quorumSoft: shard watch")
+	a.looks(a.console("down or behind$"), "quorumSoft: shard watch")
 	a.looks(a.console("on one disk"), "oneDisk: leader get")
 	a.looks(a.console("one more host"), "nextLossStops: status")
 	a.looks(a.do("tierq shard digest $Q"), "shard.go compareDigests: shard check")

@@ -204,13 +204,14 @@ func (a *advising) changes(do func(), parts ...string) {
 	}
 }
 
-// console waits until the console shows a finding whose title matches, and returns its remedy.
+// console waits until the console shows a finding whose title matches, and returns its remedy. A title may name several
+// problems, as during an election. The remedy belongs to the first of them, so that one must match.
 func (a *advising) console(title string) (remedy string) {
 	a.t.Helper()
 	rig.Eventually(a.t, rig.ReadyWithin, "the console says "+title, func() error {
 		findings, err := a.findings()
 		for _, g := range findings {
-			if regexp.MustCompile(title).MatchString(g.Title) {
+			if first, _, _ := strings.Cut(g.Title, "; "); regexp.MustCompile(title).MatchString(first) {
 				remedy = g.Remedy
 				return nil
 			}
