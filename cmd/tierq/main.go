@@ -36,6 +36,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	a := &cli.App{In: stdin, Out: stdout, Err: cli.PlainWriter(stderr), Screen: stderr}
 	a.OutIsTerminal, a.OwnsProcess = cli.IsTerminal(stdout), ownsProcess
+	a.Interactive = a.OutIsTerminal && cli.IsTerminal(stdin) && cli.IsTerminal(stderr)
 	return execute(ctx, a, args)
 }
 

@@ -36,6 +36,8 @@ type App struct {
 	// OutIsTerminal is true if stdout is a terminal. Output is then formatted for a person, and message bodies lose
 	// their control characters. A pipe or a file gets the bodies unchanged.
 	OutIsTerminal bool
+	// Interactive is true if stdin, stdout and stderr are all terminals, so that a person can answer a question.
+	Interactive bool
 	// hostOutput holds the buffers that BufferOutput has installed. It is nil unless the command runs hosts.
 	hostOutput *hostOutput
 
