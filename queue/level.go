@@ -21,6 +21,10 @@ const LevelLimits = LevelCollect
 // returns whole, and holds and long rates are stored.
 const LevelKeep = 8
 
+// LevelEnds is the format level from which on groups count dropped messages apart, a removal frees a dedup id at once,
+// and a group can recover the messages that its filter has skipped.
+const LevelEnds = 9
+
 // MaxFormatLevel returns the highest format level that this version can apply.
 func MaxFormatLevel() uint32 { return maxFormatLevel }
 

@@ -17,7 +17,7 @@ import (
 const NewShardFormatLevel = 4
 
 // maxFormatLevel is the highest level that this version can apply.
-const maxFormatLevel = LevelKeep
+const maxFormatLevel = LevelEnds
 
 // levelPurgedDead is the format level from which on the removal of a dead letter counts as purged.
 const levelPurgedDead = 3

@@ -27,7 +27,8 @@ func oldLevelPartition(t *testing.T, f *fakeFleet) (*Partition, *queuetest.Machi
 
 func TestLevelWaitsForEveryHost(t *testing.T) {
 	for f, want := range map[*fakeFleet]uint32{
-		{older: 2}: 4, {unheard: 2}: 4, {older: 2, olderKnows: 6}: 6, {older: 2, olderKnows: 7}: 7, {}: 8,
+		{older: 2}: 4, {unheard: 2}: 4, {older: 2, olderKnows: 6}: 6, {older: 2, olderKnows: 7}: 7,
+		{older: 2, olderKnows: 8}: 8, {}: 9,
 	} {
 		p, m := oldLevelPartition(t, f)
 		require.NoError(t, p.raiseLevel(t.Context()))
