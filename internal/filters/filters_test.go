@@ -64,4 +64,5 @@ func TestWarningsGiveOurSpelling(t *testing.T) {
 		assert.Empty(t, Warnings(parse(t, ours)))
 	}
 	assert.Empty(t, Warnings(parse(t, "lang=C#|C++", "off=50%", "room=#general", "tel=+49*", "monkey=a", "n=Jo (HR)")))
+	assert.Empty(t, Warnings(parse(t, "n=O’Brien", "t=the “best”", "t=a – b", "city=Zürich|東京")))
 }

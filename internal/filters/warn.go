@@ -38,7 +38,8 @@ var respellings = sync.OnceValue(func() (all []respelling) {
 // choiceInside is a term such as type=order.(paid|sent).
 var choiceInside = regexp.MustCompile(`^([^=]+=)([^|(]{1,80})\(([^()]+\|[^()]+)\)([^|]{0,80})$`)
 
-// Warnings returns a sentence for each term that looks like the syntax of another product, with our spelling.
+// Warnings returns a sentence for each term that looks like the syntax of another product, or that has
+// characters from a word processor, with our spelling.
 func Warnings(f *tierqv1.Filter) (warnings []string) {
 	for _, c := range f.Parsed() {
 		for _, t := range c.Terms {
