@@ -37,7 +37,8 @@ func receiveCommand(a *cli.App) *cobra.Command {
 			"followed by a line feed. With --json, each message is one JSON object on its own line.\n\n" +
 			"With --ack, a message is acked after it is printed. Without --ack, the message is redelivered when\n" +
 			"its lease (visibility timeout) expires. With --follow, the command continues until you press Ctrl-C\n" +
-			"or --max messages have arrived.\n\n" +
+			"or --max messages have arrived. If a partition does not answer, as during a failover, the command\n" +
+			"waits for it up to --wait, and then warns that it has left the partition out.\n\n" +
 			"--ack acks every message that the command has written, even if the next program never reads it:\n" +
 			"`--max 100 --ack | head -3` shows 3 messages, but acks up to 100. Use --max 3 instead.\n\n" +
 			"To run a program for each message, use `tierq work`, which also extends the leases.",
@@ -123,8 +124,9 @@ func receive(ctx context.Context, a *cli.App, queue string, f receiveFlags) erro
 }
 
 func (r *receiver) run(ctx context.Context) error {
+	patience := max(r.f.wait, leastPatience)
 	for refusals := 0; ; {
-		n, err := r.round(ctx)
+		n, err := r.round(ctx, r.f.in.Number, 0)
 		if err == nil {
 			refusals = 0
 		}
@@ -141,10 +143,14 @@ func (r *receiver) run(ctx context.Context) error {
 		case r.f.max > 0 && r.received >= r.f.max:
 			return nil
 		case n == 0 && !r.f.follow:
-			if r.received == 0 {
-				fmt.Fprintf(r.a.Err, "no message within %s\n", r.f.wait)
+			waited := r.f.wait
+			if r.f.in.Number == nil {
+				err = r.askMissedPartitions(ctx, patience)
 			}
-			return nil
+			if r.received == 0 && err == nil {
+				fmt.Fprintf(r.a.Err, "no message within %s\n", waited)
+			}
+			return err
 		case n > 0 && !r.f.follow:
 			r.f.wait = 0 // Some messages have arrived, so further calls take only what is ready and do not wait.
 		}
@@ -180,7 +186,7 @@ func isTemporary(err error) bool {
 
 // round receives one batch of messages, writes and flushes them, and only then acks them if --ack is given. It returns
 // the number of messages.
-func (r *receiver) round(ctx context.Context) (int, error) {
+func (r *receiver) round(ctx context.Context, partition *uint32, minIndex uint64) (int, error) {
 	n := maxReceive
 	if r.f.max > 0 {
 		n = min(n, r.f.max-r.received)
@@ -190,7 +196,7 @@ func (r *receiver) round(ctx context.Context) (int, error) {
 		wait = client.NoWait
 	}
 	ds, err := r.c.Receive(ctx, r.queue, r.f.group, client.ReceiveOptions{Max: n, Wait: wait, Lease: r.f.lease,
-		Consumer: r.f.consumer, Partition: r.f.in.Number})
+		Consumer: r.f.consumer, Partition: partition, MinIndex: minIndex})
 	if err != nil {
 		return 0, err
 	}
