@@ -45,4 +45,14 @@ func TestInitOnOneMachine(t *testing.T) {
 	out, exit = tierq("config check", added[0].Folder+"/host.yaml")
 	require.Equal(t, exitOK, exit, out)
 	assert.Regexp(t, "data +/.*/my fleet/hosts/host-4/data\n", out)
+
+	require.NoError(t, os.RemoveAll("my fleet/hosts/host-1"))
+	out, _ = tierq("init add --full localhost --dir", "my fleet")
+	assert.Contains(t, out, "client.env now lists localhost:7288,localhost:7488,localhost:7588: give it to all applic")
+	assert.Contains(t, out, "\n  . 'my fleet/operator/env'\n")
+	require.NoError(t, os.RemoveAll("my fleet/hosts/host-2"))
+	out, _ = tierq("init renew --dir", "my fleet")
+	assert.Contains(t, out, "operator/env now lists localhost:7488,localhost:7588: read it again")
+	out, _ = tierq("init renew --dir", "my fleet")
+	assert.NotContains(t, out, "env")
 }

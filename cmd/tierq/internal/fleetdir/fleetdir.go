@@ -6,8 +6,8 @@
 //	operator/     ca.pem, ca.key, operator.token, env for the operator's shell, and last-id
 //	client/       ca.pem and client.env, for applications; no secrets
 //
-// The hosts' folders are the only list of hosts. Only Renew replaces files that users have, and only those of the CA
-// and the certificates.
+// The hosts' folders are the only list of hosts. Renew replaces the CA's files and the certificates, and
+// UpdateAddresses the address lists. No other file that users have is ever replaced.
 package fleetdir
 
 import (

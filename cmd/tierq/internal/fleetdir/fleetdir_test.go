@@ -212,3 +212,32 @@ func TestReplaceTheCA(t *testing.T) {
 	require.Len(t, all, len(contents(t, string(stolen))))
 	load(t, d, "q1.example")
 }
+
+func TestAddressListsFollowTheHosts(t *testing.T) {
+	d := create(t)
+	const old = "q1.example:7188,10.0.0.2:8000"
+	before := contents(t, string(d))
+	before["client/client.env"] += "TIERQ_TOKEN_FILE=mine\n"
+	require.NoError(t, os.WriteFile(d.Path("client", "client.env"), []byte(before["client/client.env"]), public))
+	lists, err := d.UpdateAddresses()
+	require.NoError(t, err)
+	require.Empty(t, lists)
+
+	for _, lost := range []string{"q1.example", "10.0.0.2"} {
+		require.NoError(t, os.RemoveAll(d.Path("hosts", lost)))
+		_, err = d.Add(Hosts{Full: []string{"new" + lost[:1]}}, time.Now())
+		require.NoError(t, err)
+	}
+	lists, err = d.UpdateAddresses()
+	require.NoError(t, err)
+	require.Len(t, lists, 2)
+	for _, name := range []string{"client/client.env", "operator/env"} {
+		assert.Equal(t, strings.Replace(before[name], old, "newq:7188,new1:7188", 1), contents(t, string(d))[name])
+	}
+
+	require.NoError(t, os.WriteFile(d.Path("client", "client.env"), []byte("TIERQ_ADDR=lb:443\n"), public))
+	lists, err = d.UpdateAddresses()
+	require.NoError(t, err)
+	require.True(t, len(lists) == 1 && lists[0].Custom, lists)
+	assert.Equal(t, "TIERQ_ADDR=lb:443\n", contents(t, string(d))["client/client.env"])
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,8 +65,8 @@ func initCommand(a *cli.App) *cobra.Command {
 					steps = append(steps, startOf(dir, h))
 				}
 			}
-			return printInit(a, dir, hosts, append(steps, shellLine(".", runnable(dir.Path("operator", "env"))),
-				"tierq queue create orders", "tierq send orders hello"))
+			return printInit(a, dir, hosts, append(steps, readEnvOf(dir), "tierq queue create orders",
+				"tierq send orders hello"))
 		},
 	}, true)
 	c.AddCommand(initAdd(a), initRenew(a))
@@ -79,12 +80,19 @@ func initAdd(a *cli.App) *cobra.Command {
 		Short: "write the folder of one more host",
 		Long: "Write the folder of one more host, with a new id and a certificate, and print the steps that let it\n" +
 			"join. The host gets the settings of the newest host with the same role. The other hosts' folders do\n" +
-			"not change.",
+			"not change.\n\n" +
+			"The command also updates TIERQ_ADDR in client/client.env and operator/env: it adds the new host, and\n" +
+			"drops each host whose folder you have deleted. Give clients the new client/client.env.",
 		RunE: func(*cobra.Command, []string) error {
 			dir := fleetdir.Dir(f.dir)
 			h, err := dir.Add(f.hosts, time.Now())
 			if err != nil {
 				return initError(err)
+			}
+			changed, err := updateAddresses(a, dir)
+			if err != nil {
+				return fmt.Errorf("%s is written, but not the address lists, which `tierq init renew` also updates: %w",
+					dir.Path("hosts", h.Folder), err)
 			}
 			token := dir.Path("hosts", h.Folder, "join.token")
 			steps := []string{shellLine("tierq", "host", "token", "--file", token)}
@@ -94,6 +102,9 @@ func initAdd(a *cli.App) *cobra.Command {
 					startOf(dir, h))
 			} else {
 				steps = append(steps, shellLine(deployOf(dir), "--package", "tierq.deb", h.Folder))
+			}
+			if changed {
+				steps = append(steps, readEnvOf(dir))
 			}
 			return printInit(a, dir, []fleetdir.Host{h}, append(steps, "tierq rebalance"))
 		},
@@ -111,7 +122,8 @@ func initRenew(a *cli.App) *cobra.Command {
 			"command also extends the CA, and clients then need the new client/ca.pem before the old one expires.\n\n" +
 			"To replace the CA, for example after a key was stolen, run the command with --new-ca add, then\n" +
 			"switch, then drop, and deploy after each step. Give clients the new client/ca.pem after add, and\n" +
-			"again after drop.",
+			"again after drop.\n\n" +
+			"Like add, the command updates the address lists in client/client.env and operator/env.",
 		RunE: func(*cobra.Command, []string) error {
 			dir := fleetdir.Dir(f.dir)
 			hosts, extended, err := dir.Renew(f.hosts.SANs, fleetdir.CAStep(step), time.Now())
@@ -121,16 +133,43 @@ func initRenew(a *cli.App) *cobra.Command {
 			if extended || step != "" && fleetdir.CAStep(step) != fleetdir.SwitchCA {
 				a.Note("the CA's certificate has changed too: give " + dir.Path("client", "ca.pem") + " to all clients")
 			}
-			steps := []string{shellLine(deployOf(dir), "--certificates"), "tierq doctor"}
-			if hosts[0].Local() {
-				steps = steps[1:]
+			changed, err := updateAddresses(a, dir)
+			if err != nil {
+				return fmt.Errorf("the certificates are renewed, but not the address lists: %w", err)
 			}
-			return printInit(a, dir, hosts, steps)
+			var steps []string
+			if !hosts[0].Local() {
+				steps = append(steps, shellLine(deployOf(dir), "--certificates"))
+			}
+			if changed {
+				steps = append(steps, readEnvOf(dir))
+			}
+			return printInit(a, dir, hosts, append(steps, "tierq doctor"))
 		},
 	}, false)
 	c.Flags().StringVar(&step, "new-ca", "", "step of replacing the CA: add, switch or drop")
 	return c
 }
+
+// updateAddresses brings the address lists up to date, says who needs them, and reports whether one has changed.
+func updateAddresses(a *cli.App, dir fleetdir.Dir) (bool, error) {
+	lists, err := dir.UpdateAddresses()
+	for _, l := range lists {
+		who := "read it again in each operator's shell"
+		if l.ForClients {
+			who = "give it to all applications, and to the backup timer as /etc/tierq/client.env"
+		}
+		if l.Custom {
+			a.Note(fmt.Sprintf("%s has an address list of your own, and is not changed: make sure that the list leads "+
+				"to the full hosts %s", l.Path, l.Addresses))
+		} else if !a.JSON { // Like the next steps, this is for a person.
+			a.Note(fmt.Sprintf("%s now lists %s: %s", l.Path, l.Addresses, who))
+		}
+	}
+	return slices.ContainsFunc(lists, func(l fleetdir.AddressList) bool { return !l.Custom && !l.ForClients }), err
+}
+
+func readEnvOf(dir fleetdir.Dir) string { return shellLine(".", runnable(dir.Path("operator", "env"))) }
 
 func initError(err error) error {
 	if _, refused := errors.AsType[fleetdir.InputError](err); refused {
