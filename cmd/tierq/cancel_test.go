@@ -148,7 +148,7 @@ var slowCancelRows = []cancelRow{
 // withoutCalls are the commands that call no host's API.
 var withoutCalls = []string{
 	"completion", "config", "dev", "errors", "help", "host join", "serve", "shard recover", "snapshot describe",
-	"init", "snapshot list", "snapshot verify", "token generate", "version", "wal", "witness",
+	"init", "snapshot list", "snapshot prune", "snapshot verify", "token generate", "version", "wal", "witness",
 }
 
 func TestEveryCommandHasACancelRow(t *testing.T) {

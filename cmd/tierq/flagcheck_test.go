@@ -26,7 +26,8 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		queue-delete queue-grow queue-pause queue-purge queue-resume rebalance receive replicate schedule-delete
 		schedule-pause schedule-put schedule-resume schedule-run send settle-ack settle-extend settle-nack settle-reject
 		settle-release shard-rebuild shard-recover shard-release snapshot-restore snapshot-save tenant-configure
-		tenant-create tenant-delete tenant-put token-create token-revoke init init-add init-renew snapshot-run work`)
+		tenant-create tenant-delete tenant-put token-create token-revoke init init-add init-renew snapshot-run work
+		snapshot-prune`)
 	strict := strings.Fields(`
 		abort accept accept-clock ack all as atomic cancel catalog consumer delay dry-run due every expect-last file
 		follow for from from-tenant group header hold home host key limit lines lost max min-idle missed moved older

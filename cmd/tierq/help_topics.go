@@ -164,6 +164,8 @@ tierq trail --queue acme/orders --call Purge   # who purged this queue?
 tierq trail --caller deploy --since 7d --json`,
 	"snapshot run": `
 tierq snapshot run /var/backups/tierq --keep 14`,
+	"snapshot prune": `
+tierq snapshot prune /var/backups/tierq --keep 2`,
 	"snapshot save": `
 tierq snapshot save --all backup/monday
 tierq snapshot save --all --base backup/monday backup/tuesday   # incremental`,

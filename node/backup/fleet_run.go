@@ -38,14 +38,12 @@ type RunResult struct {
 //
 // A fleet without queues gets no backup, and loses none. With ErrLatest, the new backup is good but not recorded, so
 // that the fleet's alert tells of the outdated link. An error without a new backup leaves all earlier ones.
-func (f Fleet) Run(ctx context.Context, dir string, keep int, progress Progress) (RunResult, error) {
-	if keep < 1 || keep > MaxKeep {
-		return RunResult{}, fmt.Errorf("keep: %d is not from 1 to %d", keep, MaxKeep)
-	}
-	if _, err := os.Lstat(filepath.Join(dir, ManifestFile)); err == nil {
-		return RunResult{}, fmt.Errorf("%s is a backup itself: name a directory for many backups", dir)
+func (f Fleet) Run(ctx context.Context, dir string, keep int, progress Progress) (_ RunResult, err error) {
+	if err := checkSeries(dir, keep); err != nil {
+		return RunResult{}, err
 	}
 	f.Tenant = ""
+	defer func() { err = f.withRoomNeeded(ctx, dir, err) }()
 	began := time.Now()
 	st, err := f.status(ctx)
 	if err != nil {
@@ -66,6 +64,16 @@ func (f Fleet) Run(ctx context.Context, dir string, keep int, progress Progress)
 		err = f.record(ctx, s.fleet, began)
 	}
 	return out, err
+}
+
+func checkSeries(dir string, keep int) error {
+	if keep < 1 || keep > MaxKeep {
+		return fmt.Errorf("keep: %d is not from 1 to %d", keep, MaxKeep)
+	}
+	if _, err := os.Lstat(filepath.Join(dir, ManifestFile)); err == nil {
+		return fmt.Errorf("%s is a backup itself: name a directory for many backups", dir)
+	}
+	return nil
 }
 
 // extend adds a backup to a series, and prunes the series.
@@ -126,7 +134,7 @@ func (f Fleet) SaveAndRecord(ctx context.Context, dir string, progress Progress)
 	began := time.Now()
 	m, err := f.SaveAll(ctx, dir, progress)
 	if err != nil {
-		return nil, err
+		return nil, f.withRoomNeeded(ctx, dir, err)
 	}
 	if f.Tenant != "" || m.Doubt != "" {
 		return m, nil

@@ -117,7 +117,8 @@ func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress P
 		f.notef("the backup names no tenant, because the host is too old to tell the token's: say --tenant")
 	}
 	if err := f.As(ctx, f.Tenant, func(c Client) error { return s.named(ctx, c, tenant, queues) }); err != nil {
-		return nil, err
+		f.Tenant = tenant
+		return nil, f.withRoomNeeded(ctx, dir, err)
 	}
 	return s.m, s.m.write(dir)
 }

@@ -315,7 +315,7 @@ func (s *saving) partition(
 				err = fmt.Errorf("%w: %s sent shard %d, not %d", ErrCorrupt, addr, out.Shard, p.Shard)
 				err = errors.Join(err, out.remove(s.dir))
 			}
-			if err == nil || ctx.Err() != nil {
+			if err == nil || ctx.Err() != nil || isDiskFull(err) {
 				return out, err
 			}
 		}

@@ -128,6 +128,16 @@ func (s series) base(members []member) string {
 
 // prune keeps the newest backups with a readable manifest, and removes all older ones. No backup needs another one.
 func (s series) prune(members []member, keep int) (removed []string) {
+	for _, name := range s.surplus(members, keep) {
+		if s.remove(name) {
+			removed = append(removed, s.path(name))
+		}
+	}
+	return removed
+}
+
+// surplus names the backups that are older than the newest keep with a readable manifest.
+func (s series) surplus(members []member, keep int) (names []string) {
 	for _, m := range members {
 		if m.unfinished() {
 			continue
@@ -136,11 +146,11 @@ func (s series) prune(members []member, keep int) (removed []string) {
 		case err == nil && saved.Fleet != s.fleet: // Another fleet's id begins with the same digits.
 		case keep > 0 && err == nil:
 			keep--
-		case keep == 0 && s.remove(m.name):
-			removed = append(removed, s.path(m.name))
+		case keep == 0:
+			names = append(names, m.name)
 		}
 	}
-	return removed
+	return names
 }
 
 // remove removes a member, or says why it stays.

@@ -25,8 +25,8 @@ func snapshotRun(a *cli.App) *cobra.Command {
 			"link when you have restored that backup.\n\n" +
 			"The exit code is 3 if a later run may succeed by itself, for example if a partition has no leader.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if keep < 1 || keep > backup.MaxKeep {
-				return cli.Usagef("--keep %d: keep 1 to %d backups", keep, backup.MaxKeep)
+			if err := checkKeep(keep); err != nil {
+				return err
 			}
 			if cmd.Flags().Changed("tenant") {
 				return cli.Usagef("--tenant: this command saves all tenants: leave the flag out")
@@ -41,6 +41,13 @@ func snapshotRun(a *cli.App) *cobra.Command {
 	return c
 }
 
+func checkKeep(keep int) error {
+	if keep < 1 || keep > backup.MaxKeep {
+		return cli.Usagef("--keep %d: keep 1 to %d backups", keep, backup.MaxKeep)
+	}
+	return nil
+}
+
 func runBackup(ctx context.Context, a *cli.App, fleet backup.Fleet, dir string, keep int) error {
 	done, err := fleet.Run(ctx, dir, keep, a.BackupProgress("saved"))
 	if done.Manifest != nil || err == nil {
@@ -51,6 +58,8 @@ func runBackup(ctx context.Context, a *cli.App, fleet backup.Fleet, dir string, 
 	switch {
 	case errors.Is(err, backup.ErrRunning):
 		return cli.CheckFailed(err.Error() + ": wait until that run has ended")
+	case errors.Is(err, backup.ErrDiskFull):
+		return fmt.Errorf("%w: enlarge the disk, or remove old backups with `tierq snapshot prune`", err)
 	case errors.Is(err, backup.ErrLatest):
 		return cli.CheckFailedf("%s is saved, but %v", done.Dir, err)
 	case done.Manifest != nil:

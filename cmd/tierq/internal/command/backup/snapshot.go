@@ -17,7 +17,8 @@ import (
 
 func snapshotCommand(a *cli.App) *cobra.Command {
 	return cmdline.Parent("snapshot", "back up queues to a directory, and restore them",
-		snapshotRun(a), snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a), snapshotRestore(a))
+		snapshotRun(a), snapshotPrune(a), snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a),
+		snapshotRestore(a))
 }
 
 func snapshotSave(a *cli.App) *cobra.Command {
