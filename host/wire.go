@@ -118,7 +118,7 @@ func newPeers(h *RaftHost, port net.Listener, certs *transport.Certificates) *pe
 		Cold:         h.cold.summaries,
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.LevelKeep,
+		CommandLevel: catalog.LevelMessageMoves,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
 		Lineage:      h.storage.Lineage,

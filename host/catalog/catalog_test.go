@@ -324,7 +324,7 @@ func drawCommand(t *rapid.T) Command {
 	case 24:
 		return reportOf(small("id"), small("task"), TaskState(max(small("state"), 1)), small("moved"))
 	case 20:
-		return &RaiseLevel{rapid.Uint32Range(LevelLabels, LevelKeep).Draw(t, "level")}
+		return &RaiseLevel{rapid.Uint32Range(LevelLabels, LevelMessageMoves).Draw(t, "level")}
 	case 21:
 		return &SetLabels{small("id"), small("version"), labelSet(name, tenant)}
 	case 17:
@@ -450,6 +450,11 @@ func golden() map[string][]byte {
 		"view-backup":     EncodeView(goldenBackup(v)),
 		"create-saver":    Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "default", Roles: RoleBackup}}),
 		"view-redrives":   EncodeView(goldenRedrives(v)),
+		"redrive-former":  Encode(&StartRedrive{formerRedrive()}),
+		"start-messages":  Encode(&StartMessageMove{goldenMessageMove}),
+		"report-messages": Encode(&ReportMessageMove{4, 9, goldenMessageMove.MessageMoveProgress}),
+		"cancel-messages": Encode(&CancelMessageMove{4, 9}),
+		"view-messages":   EncodeView(goldenMessageMoves(v)),
 		"create-limited":  Encode(&CreateAccessToken{limitedToken}),
 		"start-limited":   Encode(&StartTask{limitedTask()}),
 		"view-terms":      EncodeView(goldenTerms(v)),
@@ -564,6 +569,7 @@ func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view-labels"])
 	f.Add(golden()["view-tasks"])
 	f.Add(golden()["view-redrives"])
+	f.Add(golden()["view-messages"])
 	f.Add(golden()["view-holds"])
 	f.Add(golden()["view-backup"])
 	f.Add(golden()["view-layouts"])

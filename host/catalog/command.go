@@ -10,7 +10,8 @@ import (
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
 // *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair,
-// *StartRedrive, *ReportRedrives, *PutHold, *EndHold, *RecordBackup.
+// *StartRedrive, *ReportRedrives, *PutHold, *EndHold, *RecordBackup, *StartMessageMove, *ReportMessageMove,
+// *CancelMessageMove.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -67,6 +68,10 @@ const (
 	tagEndHold = 52
 
 	tagRecordBackup = 53
+
+	tagStartMessageMove  = 54
+	tagReportMessageMove = 55
+	tagCancelMessageMove = 56
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -237,9 +242,15 @@ func (d *decoder) command(tag uint8) Command {
 	case tagReportTasks:
 		return &ReportTasks{Reports: decodeEach(d, taskProgressBytes, d.taskProgress)}
 	case tagStartRedrive:
-		return &StartRedrive{Redrive: d.redrive()}
+		return d.startRedrive()
 	case tagReportRedrives:
 		return &ReportRedrives{Reports: decodeEach(d, redriveProgressBytes, d.redriveProgress)}
+	case tagStartMessageMove:
+		return &StartMessageMove{Move: d.messageMove()}
+	case tagReportMessageMove:
+		return &ReportMessageMove{QueueID: d.u64(), ID: d.u64(), Progress: d.messageMoveProgress()}
+	case tagCancelMessageMove:
+		return &CancelMessageMove{QueueID: d.u64(), ID: d.u64()}
 	case tagPutHold:
 		return &PutHold{Hold: d.hold()}
 	case tagEndHold:

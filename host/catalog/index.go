@@ -36,6 +36,7 @@ func (d data) fork() data {
 	d.queues, d.placements, d.created = d.queues.fork(), d.placements.fork(), d.created.fork()
 	d.tenants, d.accessTokens = d.tenants.fork(), d.accessTokens.fork()
 	d.growths, d.tasks, d.redrives = d.growths.fork(), d.tasks.fork(), d.redrives.fork()
+	d.messageMoves = d.messageMoves.fork()
 	d.names, d.owned, d.creations = d.names.fork(), d.owned.fork(), d.creations.fork()
 	d.tenantIDs, d.tokenIDs = d.tenantIDs.fork(), d.tokenIDs.fork()
 	d.repairs, d.relayouts = maps.Clone(d.repairs), d.relayouts.fork()

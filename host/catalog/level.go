@@ -17,8 +17,7 @@ const LevelLimits = 2
 // includes LevelLimits, but the rules of LevelSingle hold only if that level was raised too.
 const LevelLabels = 4
 
-// LevelKeep is the catalog's highest level, and includes LevelForget. The level proves that every host applies
-// queue.LevelKeep, also a host that is down.
+// LevelKeep includes LevelForget. The level proves that every host applies queue.LevelKeep, also a host that is down.
 const LevelKeep = 6
 
 // keptCreations is for how many of the fleet's newest queues the creation's operation id is remembered at LevelLimits.
@@ -33,7 +32,7 @@ func (c *RaiseLevel) encode(e *encoder) { e.u32(c.Level) }
 // level reads a level that this version can apply.
 func (d *decoder) level() uint32 {
 	level := d.u32()
-	if level < LevelLimits || level > LevelKeep {
+	if level < LevelLimits || level > LevelMessageMoves {
 		d.err = errMalformed
 	}
 	return level
@@ -71,8 +70,8 @@ func needsLevel(what string) *refusal {
 
 func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
 	switch own := s.d.placements.at(ShardID); {
-	case c.Level < LevelLimits || c.Level > LevelKeep:
-		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelKeep)
+	case c.Level < LevelLimits || c.Level > LevelMessageMoves:
+		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelMessageMoves)
 	case s.d.reached(c.Level):
 		return false, nil
 	case c.Level == LevelSingle && !own.BornSingle():

@@ -129,6 +129,6 @@ func TestLimitsHaveOneEncoding(t *testing.T) {
 	require.Equal(t, golden()["view-limits"], EncodeView(v))
 	_, err = Decode(append(Encode(&PutTenant{Tenant{Name: "a", MaxBytes: 1}}), make([]byte, limitsBytes)...))
 	require.Error(t, err)
-	_, err = Decode(Encode(&RaiseLevel{LevelKeep + 1}))
+	_, err = Decode(Encode(&RaiseLevel{LevelMessageMoves + 1}))
 	require.Error(t, err, "a replica must stop at a level that it cannot apply")
 }

@@ -86,6 +86,7 @@ func (s *State) drop(q Queue) {
 	s.d.growths.Delete(q.ID)
 	s.d.tasks.Delete(q.ID)
 	s.d.redrives.Delete(q.ID)
+	s.d.messageMoves.Delete(q.ID)
 	s.d.dropQueue(q)
 	s.d.endRelayout(q.ID)
 }

@@ -46,7 +46,12 @@ type RedriveSpec struct {
 	ReasonPrefix      string
 	OlderMs, Limit    uint64 // 0: any
 	Rate              uint32 // letters a second; 0: no limit
+	// Former is zero unless the redrive is for the letters of another queue or group. It needs LevelMessageMoves.
+	Former FormerOwner
 }
+
+// FormerOwner names the queue and group in which the letters of a dead-letter queue have died. Neither need exist.
+type FormerOwner struct{ Queue, Group string }
 
 // Redrive is a move task that gives a group its dead letters again: those in the group, and those in a dead-letter
 // queue. A queue may have several at once.
@@ -74,6 +79,9 @@ func (s *State) startRedrive(c *StartRedrive) (bool, *refusal) {
 	switch {
 	case !s.d.reached(LevelRedrives):
 		return false, refuse(code.InvalidArgument, "redrives need a catalog of level %d", LevelRedrives)
+	case r.Former != FormerOwner{} && !s.d.reached(LevelMessageMoves):
+		return false, refuse(code.InvalidArgument, "a former queue or group needs a catalog of level %d",
+			LevelMessageMoves)
 	case !exists:
 		return false, refuse(code.UnknownQueue, "queue %d does not exist", r.QueueID)
 	case indexOfRedrive(have, r.ID) >= 0:
@@ -104,8 +112,9 @@ func (r Redrive) checkNew() *refusal {
 	switch {
 	case r.ID == 0 || r.RedriveProgress != RedriveProgress{QueueID: r.QueueID, ID: r.ID, State: TaskRunning}:
 		return refuse(code.InvalidArgument, "a new redrive needs an id, runs, and has no progress")
-	case max(len(r.Group), len(r.DeadLetterQueue)) > queue.MaxNameBytes || len(r.ReasonPrefix) > MaxRedriveText ||
-		len(r.Addresses) > MaxRedriveAddresses || max(len(r.Ends), len(r.MovedEnds)) > MaxPartitions:
+	case max(len(r.Group), len(r.DeadLetterQueue), len(r.Former.Queue), len(r.Former.Group)) > queue.MaxNameBytes ||
+		len(r.ReasonPrefix) > MaxRedriveText || len(r.Addresses) > MaxRedriveAddresses ||
+		max(len(r.Ends), len(r.MovedEnds)) > MaxPartitions:
 		return refuse(code.InvalidArgument, "a name, the reason or a list of a redrive is too long")
 	}
 	return nil

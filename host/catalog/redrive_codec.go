@@ -1,12 +1,31 @@
 package catalog
 
-import "github.com/tierq/tierq/queue/code"
+import (
+	"slices"
+
+	"github.com/tierq/tierq/queue/code"
+)
 
 func (*StartRedrive) tag() uint8   { return tagStartRedrive }
 func (*ReportRedrives) tag() uint8 { return tagReportRedrives }
 
-func (c *StartRedrive) encode(e *encoder)   { e.redrive(c.Redrive) }
 func (c *ReportRedrives) encode(e *encoder) { encodeEach(e, c.Reports, e.redriveProgress) }
+
+func (c *StartRedrive) encode(e *encoder) {
+	if e.redrive(c.Redrive); c.Redrive.hasFormer() {
+		e.formerOwner(c.Redrive)
+	}
+}
+
+func (d *decoder) startRedrive() *StartRedrive {
+	c := &StartRedrive{Redrive: d.redrive()}
+	if d.err == nil && len(d.b) > 0 {
+		if c.Redrive.Former = d.formerOwner(); !c.Redrive.hasFormer() {
+			d.err = errMalformed
+		}
+	}
+	return c
+}
 
 // The least lengths of the records.
 const (
@@ -76,4 +95,37 @@ func (d *decoder) redrivesOfQueue(out *data) uint64 {
 	}
 	out.redrives.Set(all[0].QueueID, all)
 	return all[0].QueueID
+}
+
+func (r Redrive) hasFormer() bool { return r.Former != FormerOwner{} }
+
+func (e *encoder) formerOwner(r Redrive) {
+	e.str(r.Former.Queue)
+	e.str(r.Former.Group)
+}
+
+func (d *decoder) formerOwner() FormerOwner { return FormerOwner{Queue: d.str(), Group: d.str()} }
+
+// encodedFormerOwners is the section that has the former owner of each redrive of a queue, if any of them names one.
+func (d *data) encodedFormerOwners() []byte {
+	byQueue := map[uint64][]Redrive{}
+	for id, all := range d.redrives.Scan {
+		if slices.ContainsFunc(all, Redrive.hasFormer) {
+			byQueue[id] = all
+		}
+	}
+	return list(byQueue, func(e *encoder, id uint64, all []Redrive) { e.u64(id); encodeEach(e, all, e.formerOwner) })
+}
+
+// formerOwnersOfQueue reads one record of that section into out, and returns the queue's id.
+func (d *decoder) formerOwnersOfQueue(out *data) uint64 {
+	id, owners := d.u64(), decodeEach(d, 4+4, d.formerOwner)
+	all := out.redrives.at(id)
+	for i := range min(len(all), len(owners)) {
+		all[i].Former = owners[i]
+	}
+	if len(all) != len(owners) || !slices.ContainsFunc(all, Redrive.hasFormer) {
+		d.err = errMalformed
+	}
+	return id
 }

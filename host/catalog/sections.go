@@ -30,6 +30,8 @@ const (
 	sectionTaskGrants   = 38
 	sectionHolds        = 39
 	sectionBackup       = 40
+	sectionMessageMoves = 41
+	sectionFormerOwners = 42
 )
 
 // section is one of them, encoded.
@@ -63,6 +65,10 @@ func (d *data) sections() []section {
 		{sectionTaskGrants, d.encodedTaskGrants()},
 		{sectionHolds, list(d.holds, func(e *encoder, _ uint64, h Hold) { e.hold(h) })},
 		{sectionBackup, d.encodedBackup()},
+		{sectionMessageMoves, listTable(&d.messageMoves, func(e *encoder, all []MessageMove) {
+			encodeEach(e, all, e.messageMove)
+		})},
+		{sectionFormerOwners, d.encodedFormerOwners()},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -152,6 +158,10 @@ func (d *decoder) section(tag uint16, out *data) {
 		unlist(d, repairBytes, out.repairs, d.repair)
 	case sectionRedrives:
 		unlistEach(d, 4+redriveBytes, func() uint64 { return d.redrivesOfQueue(out) })
+	case sectionFormerOwners:
+		unlistEach(d, 8+4, func() uint64 { return d.formerOwnersOfQueue(out) })
+	case sectionMessageMoves:
+		unlistEach(d, 4+messageMoveBytes, func() uint64 { return d.messageMovesOfQueue(out) })
 	case sectionHolds:
 		unlist(d, holdBytes, out.holds, func() (uint64, Hold) { h := d.hold(); return h.ID, h })
 	case sectionBackup:

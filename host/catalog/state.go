@@ -48,6 +48,8 @@ type data struct {
 	redrives     table[uint64, []Redrive] // by queue id, newest first
 	relayouts    table[uint64, relayout]  // by queue id
 
+	messageMoves table[uint64, []MessageMove] // by source queue id, newest first
+
 	// These maps are small, and each view has its own copy.
 	hosts        map[uint64]Host
 	incarnations map[uint64]uint64    // host → that of its data directory
@@ -175,6 +177,12 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.startRedrive(c)
 	case *ReportRedrives:
 		return s.reportRedrives(c)
+	case *StartMessageMove:
+		return s.startMessageMove(c)
+	case *ReportMessageMove:
+		return s.reportMessageMove(c)
+	case *CancelMessageMove:
+		return s.cancelMessageMove(c)
 	case *PutHold:
 		return s.putHold(c)
 	case *EndHold:

@@ -33,7 +33,7 @@ var releases = map[string]release{
 var presentLevel = int(queue.MaxFormatLevel())
 
 // presentCatalog is the catalog's level in this commit.
-const presentCatalog = catalog.LevelKeep
+const presentCatalog = catalog.LevelMessageMoves
 
 func theRelease(t *testing.T) release {
 	require.NotEmpty(t, rig.Flags.Release, "run `make compat-upgrade`")

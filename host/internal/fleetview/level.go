@@ -24,6 +24,9 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 	if ok && create.Token.HasTerms() {
 		return c.requireLevel(ctx, catalog.LevelGrants, "tokens with grants or an expiry")
 	}
+	if start, ok := command.(*catalog.StartRedrive); ok && start.Redrive.Former != (catalog.FormerOwner{}) {
+		return c.requireLevel(ctx, catalog.LevelMessageMoves, "redrives for a former queue or group")
+	}
 	if o := optionsOf(command); o.Level() != 0 {
 		return c.requireLevel(ctx, catalog.LevelKeep, "keep_unmatched_ms and keep_unmatched_bytes")
 	}
@@ -38,6 +41,8 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 		return c.requireLevel(ctx, catalog.LevelLayouts, "repairs")
 	case *catalog.StartRedrive, *catalog.ReportRedrives:
 		return c.requireLevel(ctx, catalog.LevelRedrives, "redrives in the fleet")
+	case *catalog.StartMessageMove, *catalog.ReportMessageMove, *catalog.CancelMessageMove:
+		return c.requireLevel(ctx, catalog.LevelMessageMoves, "message moves")
 	case *catalog.PutHold, *catalog.EndHold:
 		return c.requireLevel(ctx, catalog.LevelKeep, "holds for backups")
 	case *catalog.RecordBackup:
@@ -71,7 +76,7 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 // RaiseToNewest raises the catalog to the newest level that every host has reported, from 5 on. The catalog's
 // leader does so unasked, because a host that restarts during an outage cannot learn the absent host's version.
 func (c *Client) RaiseToNewest(ctx context.Context) error {
-	for _, level := range [...]uint32{catalog.LevelKeep, catalog.LevelForget} {
+	for _, level := range [...]uint32{catalog.LevelMessageMoves, catalog.LevelKeep, catalog.LevelForget} {
 		if c.roster.Catalog().Reached(level) {
 			break
 		}
