@@ -53,5 +53,8 @@ func (f finder) Act(ctx context.Context, r api.Act) (*tierqv1.ActOnMessagesRespo
 	if err != nil {
 		return nil, err
 	}
+	if r.Suspend != nil {
+		return g.ActSuspended(ctx, f.turns, r)
+	}
 	return g.Act(ctx, f.turns, r)
 }

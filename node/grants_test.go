@@ -181,6 +181,8 @@ func requestFor(m protoreflect.MethodDescriptor, queue, receipt string) members 
 		in["name"] = "yearly"
 	case in["name"] != nil && in["queue"] == nil:
 		in["name"] = queue
+	case in["spec"] != nil:
+		in["spec"] = members{"to_group": "none"}
 	case name == "GrowQueue":
 		in["partitions"] = 2
 	case name == "ActOnMessages":
@@ -219,6 +221,8 @@ func testGrantsOnEveryCall(s sqsClient) {
 	owner.create("zebra", redriveTo("mine", 5))
 	owner.must("StartRedrive", members{"queue": "mine"})
 	owner.await("ListRedrives", members{"queue": "mine"}, "COMPLETED")
+	owner.must("StartMessageMove", members{"queue": "mine", "spec": members{"to_queue": "zebra"}})
+	owner.await("ListMessageMoves", members{"queue": "mine"}, "COMPLETED")
 	owner.call("StartMessageMoveTask", "", members{"SourceArn": arnOf("mine"), "DestinationArn": arnOf("zebra")})
 	owner.awaitTask("mine", "COMPLETED")
 	owner.must("Reject", members{"queue": "mine", "receipts": []string{owner.lease("mine")}, "forward": true})
@@ -399,6 +403,11 @@ func testGrantsOnDeadLetterQueues(s sqsClient) {
 			b.rpc("Publish", members{"queue": "d-open", "messages": []members{posing}}),
 			b.rpc("PutSchedule", members{"queue": "d-own", "name": "s", "spec": posing}),
 			b.rpc("StartRedrive", members{"queue": "d-own", "letters": members{"dead_letter_queue": "d-open"}}),
+			b.rpc("StartMessageMove", members{"queue": "d-own", "spec": members{"to_queue": dead}}),
+			b.rpc("CountMessageMove", members{"queue": "d-own", "spec": members{"to_queue": dead}}),
+			b.rpc("StartMessageMove", members{"queue": dead, "spec": members{"to_queue": "d-own"}}),
+			b.rpc("StartMessageMove",
+				members{"queue": "d-own", "spec": members{"to_queue": "d-open", "to_group": api.DefaultGroup}}),
 			b.action("CreateQueue", members{"QueueName": "d-own3", "Attributes": redriveTo(dead, 1)}),
 			b.action("SetQueueAttributes", members{"QueueUrl": "d-own", "Attributes": redriveTo(dead, 1)}),
 		} {
@@ -421,6 +430,7 @@ func testGrantsOnDeadLetterQueues(s sqsClient) {
 	require.Equal(s, 2, strings.Count(owner.must("DescribeQueue", members{"name": "d-own2"}), "d-closed"))
 	b.must("StartRedrive", members{"queue": "d-own2", "letters": members{"dead_letter_queue": ""}})
 	b.must("CreateGroup", with(policy("d-own2", "d-open"), "name", "g"))
+	b.must("StartMessageMove", members{"queue": "d-own", "spec": members{"to_queue": "d-open"}})
 }
 
 func (b bearer) awaitTask(source, status string) (answer string) {

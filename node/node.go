@@ -314,6 +314,7 @@ func (n *Node) serve(ls Listeners) {
 		n.growing, n.evicting = n.growths.Drive(public), n.quotas.EvictUnmatched()
 		n.moveTasks = n.openMoveTasks(public)
 		public.MountRedrives(mux, n.moveTasks.Service())
+		public.MountMessageMoves(mux, n.moveTasks.MessageMoveService())
 		n.apiAddr = ls.API.Addr()
 		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
 		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), api.Relays(guard(mux))))

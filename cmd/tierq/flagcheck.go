@@ -25,7 +25,7 @@ var (
 		"schedule describe", "schedule list", "serve", "shard check", "shard diff", "shard digest", "shard verify",
 		"shard watch", "snapshot describe", "snapshot list", "snapshot verify", "status", "tenant describe",
 		"tenant list", "token describe", "token generate", "token list", "trail", "version", "wal", "witness",
-		"group holds",
+		"group holds", "message move-status",
 	}
 	// harmlessFlags say how to connect, wait and print, or are remarks. An entry may begin with a command's first word.
 	harmlessFlags = []string{

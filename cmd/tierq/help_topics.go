@@ -56,6 +56,15 @@ tierq message remove orders 2:17 --group billing --take-held`,
 tierq message bury orders --group billing --header v=1 --why "old format"`,
 	"message recover": `
 tierq message recover orders --group billing --all --dry-run`,
+	"message move": `
+tierq message move orders --group billing --all --to-queue new --dry-run
+tierq message move orders --group billing --all --to-group pay --keep-dead
+tierq message move orders --group billing --state dead --to-queue repairs`,
+	"message move-status": `
+tierq message move-status orders
+tierq message move-status orders --follow   # until the moves have ended`,
+	"message move-cancel": `
+tierq message move-cancel orders --group billing`,
 	"dead list": `
 tierq dead list orders --group billing
 tierq dead list orders --group billing --reason timeout --older 1h

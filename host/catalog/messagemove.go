@@ -29,6 +29,11 @@ type MessageBatch struct {
 	Ranges           []queue.AddressRange // ascending; none: there is no batch
 }
 
+// Equal says whether two batches have the same messages for the same partitions.
+func (b MessageBatch) Equal(o MessageBatch) bool {
+	return b.Partition == o.Partition && b.TargetPartitions == o.TargetPartitions && slices.Equal(b.Ranges, o.Ranges)
+}
+
 // Len returns the number of messages.
 func (b MessageBatch) Len() (n uint64) {
 	for _, r := range b.Ranges {
@@ -159,8 +164,8 @@ func (d *data) messageMoveRoom(tenant string) *refusal {
 func (s *State) reportMessageMove(c *ReportMessageMove) (bool, *refusal) {
 	p := c.Progress
 	m, ok := s.d.messageMove(c.QueueID, c.ID)
-	switch cancelling := m.State == TaskCancelling; {
-	case !ok || !m.State.Active() || p.Step != m.Step+1 || cancelling && len(p.Batch.Ranges) > 0:
+	switch begins := len(p.Batch.Ranges) > 0 && !p.Batch.Equal(m.Batch); {
+	case !ok || !m.State.Active() || p.Step != m.Step+1 || begins && m.State == TaskCancelling:
 		return false, refuse(code.MutationFenced, "move %d has changed", c.ID)
 	case len(p.Batch.Ranges) > MaxMoveBatch || p.Batch.Len() > MaxMoveBatch:
 		return false, refuse(code.InvalidArgument, "a batch has at most %d messages", MaxMoveBatch)

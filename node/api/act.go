@@ -23,10 +23,15 @@ type Act struct {
 	Reason           string
 	DryRun, TakeHeld bool
 	Key              []byte // of the query; the search has that condition too
+	// Suspend is for how long the group's deliveries stop, from before the act on. 0 resumes them after the act.
+	Suspend *time.Duration
 }
 
 // MaxHeldNamed bounds the held messages that the answer of an act names.
 const MaxHeldNamed = 100
+
+// MaxSuspension bounds Act.Suspend.
+const MaxSuspension = 10 * time.Second
 
 // buryReason is the reason of a dead letter that an operator has made without giving one.
 const buryReason = "buried by an operator"
@@ -60,6 +65,9 @@ func actOf(m *tierqv1.ActOnMessagesRequest) (Act, error) {
 		Act:  m.GetAct(), Addresses: slices.Compact(slices.Sorted(slices.Values(addresses(m.GetAddresses())))),
 		Reason: cmp.Or(m.GetReason(), buryReason), DryRun: m.GetDryRun(), TakeHeld: m.GetTakeHeld(),
 		Key: m.GetQuery().GetKey(),
+	}
+	if m.SuspendMs != nil {
+		r.Suspend = new(time.Duration(m.GetSuspendMs()) * time.Millisecond)
 	}
 	states := queue.StatesUnfinished
 	if len(r.Addresses) > 0 {
@@ -100,6 +108,10 @@ func checkAct(m *tierqv1.ActOnMessagesRequest) error {
 			len(named), maxSettle)
 	case slices.ContainsFunc(named, func(a uint64) bool { return a == 0 || a > uint64(queue.MaxAddress) }):
 		return code.New(code.InvalidArgument, "addresses: each lies between 1 and %d", uint64(queue.MaxAddress))
+	case m.SuspendMs != nil && (len(named) == 0 || m.GetAct() == tierqv1.Act_ACT_RECOVER ||
+		int64(m.GetSuspendMs()) > MaxSuspension.Milliseconds()):
+		return code.New(code.InvalidArgument, "suspend_ms: use at most %d, with addresses, and not with ACT_RECOVER",
+			MaxSuspension.Milliseconds())
 	case m.GetReason() != "" && m.GetAct() != tierqv1.Act_ACT_BURY:
 		return code.New(code.InvalidArgument, "reason: only ACT_BURY takes one; query.reason_prefix selects by reason")
 	}

@@ -55,6 +55,8 @@ var onlyReads = map[string]bool{
 	tierqv1connect.SnapshotServiceSaveShardProcedure:     true,
 	tierqv1connect.SnapshotServiceSnapshotQueueProcedure: true,
 	tierqv1connect.StatusServiceShardDigestProcedure:     true,
+
+	tierqv1connect.MessageMoveServiceCountMessageMoveProcedure: true,
 }
 
 // isAct reports whether a procedure needs an admin or an operator, and may change something.

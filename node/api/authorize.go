@@ -87,6 +87,11 @@ var needed = map[string]Role{
 	tierqv1connect.RedriveServiceCancelRedriveProcedure:     RoleAdmin,
 	tierqv1connect.RedriveServicePurgeMovedLettersProcedure: RoleAdmin,
 
+	tierqv1connect.MessageMoveServiceListMessageMovesProcedure:  RoleConsume,
+	tierqv1connect.MessageMoveServiceCountMessageMoveProcedure:  RoleAdmin,
+	tierqv1connect.MessageMoveServiceStartMessageMoveProcedure:  RoleAdmin,
+	tierqv1connect.MessageMoveServiceCancelMessageMoveProcedure: RoleAdmin,
+
 	tierqv1connect.QueueServiceCreateQueueProcedure:        RoleAdmin,
 	tierqv1connect.QueueServiceDeleteQueueProcedure:        RoleAdmin,
 	tierqv1connect.GroupServiceCreateGroupProcedure:        RoleAdmin,

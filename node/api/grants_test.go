@@ -87,7 +87,7 @@ func TestEveryQueueInARequestIsChecked(t *testing.T) {
 	for procedure, m := range everyProcedure {
 		checked := []string{
 			string(m.Input().Name()) + ".queue", "ConsumeStart.queue",
-			"GroupConfig.dead_letter_queue", "LetterSelection.dead_letter_queue",
+			"GroupConfig.dead_letter_queue", "LetterSelection.dead_letter_queue", "MessageMoveSpec.to_queue",
 		}
 		for _, field := range textFields(m.Input()) {
 			if needed[procedure] != 0 && strings.Contains(field, "queue") {
@@ -106,7 +106,7 @@ func TestEveryAdminCallReadsOrChanges(t *testing.T) {
 		ImportChunk LiftHolds MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition
 		RedriveDeadLetters ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue
-		RecordBackup ResumeSchedule RevokeToken RunSchedule StartRedrive`)
+		RecordBackup ResumeSchedule RevokeToken RunSchedule StartRedrive StartMessageMove CancelMessageMove`)
 	var recorded []string
 	for procedure, m := range everyProcedure {
 		if !isAct(procedure) {

@@ -99,6 +99,12 @@ func (g Grants) hideIn(m proto.Message) {
 				m.Problem.Text = code.Code(m.Problem.Code).Info().Text
 			}
 		}
+	case *tierqv1.MessageMove:
+		if g.Name(m.GetSpec().GetToQueue()) == HiddenQueue {
+			if m.Spec.ToQueue, m.Spec.ToGroup = HiddenQueue, ""; m.Problem != nil {
+				m.Problem.Text = code.Code(m.Problem.Code).Info().Text
+			}
+		}
 	case *tierqv1.Queue:
 		attributes = m.Labels
 	case *tierqv1.GetQueueStatsResponse:

@@ -215,6 +215,11 @@ func (s *Server) MountRedrives(mux Mux, h tierqv1connect.RedriveServiceHandler) 
 	gatedMux{mux, s}.Handle(tierqv1connect.NewRedriveServiceHandler(h, s.handlerOptions()...))
 }
 
+// MountMessageMoves registers MessageMoveService, whose handler is built on Services.
+func (s *Server) MountMessageMoves(mux Mux, h tierqv1connect.MessageMoveServiceHandler) {
+	gatedMux{mux, s}.Handle(tierqv1connect.NewMessageMoveServiceHandler(h, s.handlerOptions()...))
+}
+
 // Mount registers the services on mux.
 func (s *Server) Mount(mux Mux) {
 	mux = gatedMux{mux, s}

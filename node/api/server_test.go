@@ -63,6 +63,9 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	server.MountRedrives(mux, struct {
 		tierqv1connect.RedriveServiceHandler
 	}{})
+	server.MountMessageMoves(mux, struct {
+		tierqv1connect.MessageMoveServiceHandler
+	}{})
 	s := fleettest.NewServer(t, mux)
 	p := new(http.Protocols)
 	p.SetHTTP1(true)

@@ -35,6 +35,7 @@ type apis struct {
 	backup      func() tierqv1connect.BackupServiceClient
 	layout      func() tierqv1connect.LayoutServiceClient
 	redrive     func() tierqv1connect.RedriveServiceClient
+	messageMove func() tierqv1connect.MessageMoveServiceClient
 	schedule    func() tierqv1connect.ScheduleServiceClient
 	message     func() tierqv1connect.MessageServiceClient
 	hold        func() tierqv1connect.HoldServiceClient
@@ -62,6 +63,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		backup:      stubs(tierqv1connect.NewBackupServiceClient, hc, base),
 		layout:      stubs(tierqv1connect.NewLayoutServiceClient, hc, base),
 		redrive:     stubs(tierqv1connect.NewRedriveServiceClient, hc, base),
+		messageMove: stubs(tierqv1connect.NewMessageMoveServiceClient, hc, base),
 		schedule:    stubs(tierqv1connect.NewScheduleServiceClient, hc, base),
 		message:     stubs(tierqv1connect.NewMessageServiceClient, hc, base),
 		hold:        stubs(tierqv1connect.NewHoldServiceClient, hc, base),

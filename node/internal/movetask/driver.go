@@ -18,7 +18,11 @@ type driver struct {
 	Options
 	runs     map[uint64]*run        // by source queue
 	redrives map[[2]uint64]*redrive // by queue and id
-	led      bool                   // this host led the catalog at the last look
+	// messageMoves has the function that stops each run, by queue and id. The runs share slots.
+	messageMoves map[[2]uint64]context.CancelFunc
+	slots        chan struct{}
+
+	led      bool // this host led the catalog at the last look
 	renewals renewals
 	running  sync.WaitGroup
 }
@@ -70,6 +74,7 @@ func (d *driver) follow(ctx context.Context) {
 	}
 	d.runs, d.led = wanted, leads
 	d.followRedrives(ctx, v)
+	d.followMessageMoves(ctx, v)
 }
 
 // begin starts a run. A task that was there before this host led may have had another driver.
@@ -143,4 +148,29 @@ func (d *driver) reportRedrives(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
 	_, _ = d.Member.Change(ctx, &catalog.ReportRedrives{Reports: reports})
+}
+
+// followMessageMoves is follow for message moves, which write their own progress.
+func (d *driver) followMessageMoves(ctx context.Context, v *catalog.View) {
+	var active []catalog.MessageMove
+	if d.led {
+		active = v.ActiveMessageMoves()
+	}
+	wanted := make(map[[2]uint64]context.CancelFunc, len(active))
+	for _, record := range active {
+		key := [2]uint64{record.QueueID, record.ID}
+		if wanted[key] = d.messageMoves[key]; wanted[key] == nil {
+			source, _ := v.QueueByID(record.QueueID)
+			own, stop := context.WithCancel(fleet.AsOwner(ctx, v, source))
+			r := &messageMove{Options: d.Options, slots: d.slots, record: record, stale: true, source: source}
+			wanted[key] = stop
+			d.running.Go(func() { r.run(own) })
+		}
+	}
+	for key, stop := range d.messageMoves {
+		if wanted[key] == nil {
+			stop()
+		}
+	}
+	d.messageMoves = wanted
 }

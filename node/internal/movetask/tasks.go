@@ -1,5 +1,6 @@
 // Package movetask moves the messages of a dead-letter queue to other queues, as SQS's move tasks do. It also runs
-// redrives: the tasks that give one group its dead letters again (service.go, redrive.go).
+// redrives: the tasks that give one group its dead letters again (service.go, redrive.go). Message moves take
+// a group's messages to another queue or group (service_messagemove.go, messagemove.go).
 //
 // A task is a record of the catalog. Any full host starts, cancels and lists tasks, and the host that leads the catalog
 // drives them (DESIGN.md). The package does not know which queues SQS allows as source or destination.
@@ -101,7 +102,7 @@ func Open(o Options) *Tasks {
 	t := &Tasks{o: o, stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(t.done)
-		(&driver{Options: o}).drive(ctx)
+		(&driver{Options: o, slots: make(chan struct{}, parallelSteps)}).drive(ctx)
 	}()
 	return t
 }

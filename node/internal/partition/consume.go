@@ -28,7 +28,7 @@ func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([
 		return nil, err
 	}
 	defer done()
-	got, err := p.keeper.Receive(waiting, r.Group, req)
+	got, err := p.suspended.receive(waiting, r.Group, req, p.keeper.Receive)
 	if len(got) == 0 {
 		err = cmp.Or(refusalOf(waiting), p.emptyHanded(waiting, r.Group, err))
 	}

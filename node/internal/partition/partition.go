@@ -35,6 +35,7 @@ type State interface {
 	Search(s queue.Search) (queue.Found, error)
 	Readiness(id queue.GroupID, now queue.Stamp, home *queue.HomeView) (queue.Readiness, error)
 	Filtered(id queue.GroupID, a queue.Address) (bool, error)
+	Listed(id queue.GroupID, addresses []queue.Address) ([]queue.Deliverable, error)
 	Schedule(name string) (queue.Schedule, bool, error)
 	Schedules(after string, limit int) ([]queue.Schedule, error)
 	PendingRun(of *queue.Schedule) (queue.PendingRun, error)
@@ -118,6 +119,7 @@ type Partition struct {
 	candidates *candidates
 	gate       consumerGate
 	leases     leaseWatch
+	suspended  suspensions
 	stops      func(host uint64) bool
 	uncounted  firstInTerm  // when a strict publish first found too few copies
 	held       atomic.Int64 // bytes of publishes that wait for a leader

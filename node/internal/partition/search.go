@@ -93,7 +93,27 @@ func (g Group) Search(ctx context.Context, turns SearchTurns, s queue.Search) (q
 	}
 	s.In = in
 	found, err := p.Search(ctx, turns, s)
-	return found, cmp.Or(err, p.readFault(unread))
+	return found, cmp.Or(err, p.readFault(unread), p.readFault(g.expiriesInGroup(&found)))
+}
+
+// expiriesInGroup corrects the expiry of the messages whose life a redrive has begun again.
+func (g Group) expiriesInGroup(found *queue.Found) error {
+	var addresses []queue.Address
+	for i := range found.Messages {
+		if m := &found.Messages[i]; m.ExpiresAt != 0 && found.Standings[i].State&queue.StatesUnfinished != 0 {
+			addresses = append(addresses, m.Address)
+		}
+	}
+	if len(addresses) == 0 {
+		return nil
+	}
+	list, err := g.p.reader.Listed(g.info.ID, addresses)
+	for i := 0; i < len(found.Messages) && len(list) > 0; i++ {
+		if m := &found.Messages[i]; m.Address == list[0].Address {
+			m.ExpiresAt, list = list[0].ExpiresAt, list[1:]
+		}
+	}
+	return err
 }
 
 // standings adds to the conditions of a search what the group's home knows now.

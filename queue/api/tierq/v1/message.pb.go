@@ -571,6 +571,10 @@ type ActOnMessagesRequest struct {
 	FromPartition uint32 `protobuf:"varint,10,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,11,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	ToAddress     uint64 `protobuf:"varint,12,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
+	// Suspends the group's deliveries in the partition before the action, for at most 10,000 ms. If set to 0, ends a
+	// suspension after the action. Receives wait meanwhile. A suspension also ends if the group's home changes. It needs
+	// addresses, and lets a message move keep consumers from the messages that it is copying.
+	SuspendMs     *uint32 `protobuf:"varint,20,opt,name=suspend_ms,json=suspendMs,proto3,oneof" json:"suspend_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -685,6 +689,13 @@ func (x *ActOnMessagesRequest) GetFromAddress() uint64 {
 func (x *ActOnMessagesRequest) GetToAddress() uint64 {
 	if x != nil {
 		return x.ToAddress
+	}
+	return 0
+}
+
+func (x *ActOnMessagesRequest) GetSuspendMs() uint32 {
+	if x != nil && x.SuspendMs != nil {
+		return *x.SuspendMs
 	}
 	return 0
 }
@@ -907,7 +918,7 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\x0enext_partition\x18\x02 \x01(\rR\rnextPartition\x12!\n" +
 	"\fnext_address\x18\x03 \x01(\x04R\vnextAddress\x12\x1a\n" +
 	"\bsearched\x18\x04 \x01(\x04R\bsearched\x12\x1a\n" +
-	"\bprogress\x18\x05 \x01(\x01R\bprogress\"\x97\x03\n" +
+	"\bprogress\x18\x05 \x01(\x01R\bprogress\"\xca\x03\n" +
 	"\x14ActOnMessagesRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
@@ -922,9 +933,12 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	" \x01(\rR\rfromPartition\x12!\n" +
 	"\ffrom_address\x18\v \x01(\x04R\vfromAddress\x12\x1d\n" +
 	"\n" +
-	"to_address\x18\f \x01(\x04R\ttoAddressB\f\n" +
+	"to_address\x18\f \x01(\x04R\ttoAddress\x12\"\n" +
 	"\n" +
-	"_partition\"d\n" +
+	"suspend_ms\x18\x14 \x01(\rH\x01R\tsuspendMs\x88\x01\x01B\f\n" +
+	"\n" +
+	"_partitionB\r\n" +
+	"\v_suspend_ms\"d\n" +
 	"\x0eHeldByConsumer\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\x04R\aaddress\x12\x1a\n" +

@@ -220,6 +220,19 @@ func (r *redriveRun) warnIfNoRoom(ctx context.Context, c *client.Client, moved u
 	if err != nil {
 		return // A failure only means that the warning is left out.
 	}
+	var size float64
+	if dead, err := c.DescribeQueue(ctx, r.deadLetterQueue(ctx, c, r.queue, r.group)); err == nil && dead.Messages > 0 {
+		size = float64(dead.Bytes) / float64(dead.Messages)
+	}
+	if room := roomIn(q, moved, size); room < moved {
+		r.app.Note(fmt.Sprintf("queue %s has room for about %d of the %d moved dead letters: the redrive will drop "+
+			"nothing, and wait until you consume from the queue or raise its limits", r.queue, room, moved))
+	}
+}
+
+// roomIn estimates how many of n messages a redrive or a move can store in a queue. The argument size is their average
+// size, or 0 if it is not known.
+func roomIn(q *tierqv1.Queue, n uint64, size float64) uint64 {
 	o := queue.QueueOptions{MaxMessages: q.GetOptions().GetMaxMessages(), MaxBytes: q.GetOptions().GetMaxBytes()}
 	if q.GetOptions().GetOverflow() == tierqv1.Overflow_OVERFLOW_DROP_OLDEST {
 		o.Overflow = queue.OverflowDropOldest
@@ -227,19 +240,15 @@ func (r *redriveRun) warnIfNoRoom(ctx context.Context, c *client.Client, moved u
 	free := func(limit, used uint64) float64 {
 		return max(float64(limit)*float64(len(q.GetPartitions()))-float64(used), 0)
 	}
-	room := float64(moved)
+	room := float64(n)
 	messages, bytes := o.ReturnLimits()
 	if messages > 0 {
 		room = min(room, free(messages, q.GetMessages()))
 	}
-	if dead, err := c.DescribeQueue(ctx, r.deadLetterQueue(ctx, c, r.queue, r.group)); err == nil && dead.Bytes > 0 {
-		room = min(room, free(bytes, q.GetBytes())*float64(dead.Messages)/float64(dead.Bytes))
+	if size > 0 {
+		room = min(room, free(bytes, q.GetBytes())/size)
 	}
-	if room < float64(moved) {
-		r.app.Note(fmt.Sprintf("queue %s has room for about %d of the %d moved dead letters: the redrive will drop "+
-			"nothing, and wait until you consume from the queue or raise its limits",
-			r.queue, uint64(room), moved))
-	}
+	return uint64(room)
 }
 
 func printMatched(a *cli.App, n uint64) error {

@@ -20,7 +20,7 @@ import (
 )
 
 func messageCommand(a *cli.App) *cobra.Command {
-	return cmdline.Parent("message", "retry, remove, dead-letter or recover selected messages of a group",
+	return cmdline.Parent("message", "retry, remove, dead-letter, recover or move selected messages of a group",
 		bulkCommand(a, tierqv1.Act_ACT_RETRY, "retry", "retry messages now, without waiting for their backoff",
 			"This does not count as an attempt. A selected dead letter is redriven.\n"+
 				"A hold on the key or the group stays, and is reported."),
@@ -28,7 +28,7 @@ func messageCommand(a *cli.App) *cobra.Command {
 			"Other groups keep the messages."),
 		bulkCommand(a, tierqv1.Act_ACT_BURY, "bury", "move messages to the group's dead letters",
 			"A redrive brings them back."),
-		recoverCommand(a))
+		recoverCommand(a), moveCommand(a), moveStatus(a), moveCancel(a))
 }
 
 func recoverCommand(a *cli.App) *cobra.Command {
