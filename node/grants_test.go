@@ -403,6 +403,7 @@ func testGrantsOnDeadLetterQueues(s sqsClient) {
 			b.rpc("Publish", members{"queue": "d-open", "messages": []members{posing}}),
 			b.rpc("PutSchedule", members{"queue": "d-own", "name": "s", "spec": posing}),
 			b.rpc("StartRedrive", members{"queue": "d-own", "letters": members{"dead_letter_queue": "d-open"}}),
+			b.rpc("StartRedrive", members{"queue": "d-own", "letters": members{"former_queue": dead}}),
 			b.rpc("StartMessageMove", members{"queue": "d-own", "spec": members{"to_queue": dead}}),
 			b.rpc("CountMessageMove", members{"queue": "d-own", "spec": members{"to_queue": dead}}),
 			b.rpc("StartMessageMove", members{"queue": dead, "spec": members{"to_queue": "d-own"}}),

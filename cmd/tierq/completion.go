@@ -46,7 +46,7 @@ type nameLister func(ctx context.Context, c *client.Client, args []string) ([]st
 
 // nameListers are found by the name of a flag, or by the placeholder of an argument in lower case.
 var nameListers = map[string]nameLister{
-	"queue": listQueueNames, "dead-letter-queue": listQueueNames,
+	"queue": listQueueNames, "dead-letter-queue": listQueueNames, "to-queue": listQueueNames,
 	"group": listGroupNames, "tenant": listTenantNames, "schedule": listScheduleNames,
 }
 

@@ -157,7 +157,8 @@ func testARedriveLeavesTheLettersOfOthers(t *testing.T) {
 
 	p.prints(redriven(0, 0), "dead redrive q --group w --all --tenant team --dead-letter-queue dead")
 	p.prints(redriven(20, 0), "dead redrive q --group w --all")
-	p.prints(redriven(0, 0), "dead redrive q --group w --all")
+	p.prints(`^REDRIVEN +SKIPPED\n0 +0\n.* 1500 dead letters of group w of queue other: .*\n`+
+		`.* 20 dead letters of group second of queue q: .*\n$`, "dead redrive q --group w --all")
 	p.unfinished("q", "second", 0)
 	require.Equal(t, numberedBodies(20), p.take("q", "w", 20, ""), "in the order of their key")
 	p.unfinished("q", "w", 0)

@@ -72,7 +72,8 @@ tierq dead list orders --group billing --moved   # in the dead-letter queue`,
 	"dead redrive": `
 tierq dead redrive orders --group billing --all --dry-run
 tierq dead redrive orders --group billing --all --rate 50
-tierq dead redrive orders 17 18 --group billing   # by address`,
+tierq dead redrive orders 17 18 --group billing   # by address
+tierq dead redrive orders --group pay --all --former-group billing`,
 	"dead status": `
 tierq dead status orders
 tierq dead status orders --follow   # until the running redrives have ended`,

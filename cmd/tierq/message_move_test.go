@@ -247,3 +247,18 @@ func testBadMovesAreRefused(t *testing.T) {
 	p.prints(`^ID[^\n]*\n$`, "message move-status q")
 	p.unfinished("q", "w", 1)
 }
+
+func TestAMoveStaysInItsTenant(t *testing.T) { fleettest.Run(t, testAMoveStaysInItsTenant) }
+
+func testAMoveStaysInItsTenant(t *testing.T) {
+	p := newMovers(t, "", "")
+	p.do("tenant create team")
+	p.do("queue create team/q")
+	p.do("send team/q m")
+	p.prints("UNKNOWN_QUEUE", "message move team/q --all --to-queue new")
+	p.prints(`^tierq: .*team.*default`, "message move team/q --all --to-queue default/new")
+	p.do("queue create team/new")
+	p.prints(moved(1), "message move team/q --all --to-queue team/new")
+	p.prints(`^[^\n]*\n1 `, "browse team/new")
+	p.unfinished("new", "w", 0)
+}

@@ -88,6 +88,7 @@ func TestEveryQueueInARequestIsChecked(t *testing.T) {
 		checked := []string{
 			string(m.Input().Name()) + ".queue", "ConsumeStart.queue",
 			"GroupConfig.dead_letter_queue", "LetterSelection.dead_letter_queue", "MessageMoveSpec.to_queue",
+			"LetterSelection.former_queue",
 		}
 		for _, field := range textFields(m.Input()) {
 			if needed[procedure] != 0 && strings.Contains(field, "queue") {

@@ -93,6 +93,10 @@ func (g Grants) hideIn(m proto.Message) {
 	case *tierqv1.ParkedExport:
 		p := g.Parked(&ParkedExport{Code: code.Code(m.Code), Text: m.Text, Queue: m.DeadLetterQueue})
 		m.DeadLetterQueue, m.Text = p.Queue, p.Text
+	case *tierqv1.LetterSelection:
+		if m.FormerQueue = g.Name(m.FormerQueue); m.FormerQueue == HiddenQueue {
+			m.FormerGroup = ""
+		}
 	case *tierqv1.Redrive:
 		if g.Name(m.GetLetters().GetDeadLetterQueue()) == HiddenQueue {
 			if m.Letters.DeadLetterQueue = new(HiddenQueue); m.Problem != nil {

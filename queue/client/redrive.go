@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // redriveIDs bounds the ids that the client chooses, which people type.
@@ -57,7 +58,12 @@ func (c *Client) ListMovedLetters(ctx context.Context,
 	stub := func(a *apis) method[tierqv1.ListMovedLettersRequest, tierqv1.ListMovedLettersResponse] {
 		return a.redrive().ListMovedLetters
 	}
-	return callRedrives(ctx, c, read(route{}), stub, req)
+	res, err := callRedrives(ctx, c, read(route{}), stub, req)
+	if err == nil && req.GetLetters().GetFormerQueue()+req.GetLetters().GetFormerGroup() != "" && !res.GetFormer() {
+		return nil, code.New(code.LimitReached, "a host of an older version cannot select the dead letters of a "+
+			"former queue or group: finish the upgrade of the fleet")
+	}
+	return res, err
 }
 
 // PurgeMovedLetters removes one page of such letters. A call with a limit is not repeated after an unknown outcome.

@@ -27,6 +27,7 @@ var dailySituations = []situation{
 	{name: "long delays", run: adviseOnDelays},
 	{name: "holds", run: adviseOnHolds},
 	{name: "held messages", run: adviseOnHeldMessages},
+	{name: "moves", run: adviseOnMoves},
 	{name: "filters and schedules", run: adviseOnSchedules, staged: true},
 	{name: "quotas", run: adviseOnQuotas},
 	{name: "tenants and tokens", run: adviseOnAccess},
@@ -244,6 +245,27 @@ func adviseOnMovedLetters(a *advising) {
 	waits := a.fails("tierq dead redrive $Q --group mover --all --timeout 1s")
 	require.Contains(a.t, a.do(a.advice(waits, "followRedrive: dead cancel")), "cancelled")
 	require.Contains(a.t, a.fails(a.advice(waits, "followRedrive: dead status")), "stopped before it finished")
+}
+
+func adviseOnMoves(a *advising) {
+	a.do("tierq queue create $Q; tierq queue create $Q-dead --max-messages 1; tierq group create $Q old " +
+		"--dead-letter-queue $Q-dead; tierq group create $Q new --dead-letter-queue $Q-dead; tierq send $Q m")
+	a.reject(a.own(), "orders", "old", 1)
+	a.until("tierq dead list $Q --group old", "(?s)^ADDRESS[^\n]*\n[^\n]*1 more of")
+	former := a.advice(a.do("tierq dead redrive $Q --group new --all"), "formerRedriveAdvice: dead redrive")
+	require.Regexp(a.t, `SKIPPED\s+1\s+0`, a.do(former))
+
+	a.do("tierq send $Q-dead fills")
+	a.looks(a.fails("tierq message move-status $Q x"), "withMoves: message move-status")
+	waits := a.fails("tierq message move $Q --group new --all --to-queue orders-dead --timeout 1s")
+	require.Contains(a.t, a.do(a.advice(waits, "followMove: message move-cancel")), "cancelled")
+	require.Contains(a.t, a.fails(a.advice(waits, "followMove: message move-status")), "stopped before it finished")
+
+	a.do("tierq message bury $Q 1 --group new")
+	a.until("tierq dead list $Q --group new", "exporting")
+	a.until("tierq group explain $Q new", "dead-letters-parked")
+	skipped := a.do("tierq dead redrive $Q 1 --group new")
+	require.Contains(a.t, a.looks(skipped, "noteParked: group explain"), "QUEUE_FULL")
 }
 
 func adviseOnQuotas(a *advising) {

@@ -77,12 +77,13 @@ func (l letter) asDead() *tierqv1.DeadLetter {
 }
 
 // returned makes the message for the letter's source, and chooses its partition. Neither depends on the task, on a
-// growth or on a restore, so the dedup id finds an earlier copy.
+// growth or on a restore, so the dedup id finds an earlier copy. In the successor of its source, a letter joins the
+// other messages of its key.
 func (l letter) returned(from string, to catalog.Queue) (_ queue.Message, partition uint32) {
 	m := outbox.Original(messageOf(l))
 	m.DedupID = fmt.Appendf(nil, "%s/%d/%d/%d", from, l.GetPartition(), l.GetAddress(), l.GetPublishedUnixMs())
 	n := uint32(len(to.Shards))
-	if to.Options.Ordering == queue.OrderKey && len(m.Key) > 0 {
+	if len(m.Key) > 0 && (to.Options.Ordering == queue.OrderKey || l.header(outbox.HeaderQueue) != to.Name) {
 		return m, tierqv1.PartitionOfKey(m.Key, n)
 	}
 	return m, uint32(l.number(outbox.HeaderPartition, 32)) % n
@@ -96,11 +97,16 @@ type movedLetters struct {
 	catalog.Redrive
 }
 
+// ofFormer says whether the letters are those of another queue or group than the one that gets them.
+func (m movedLetters) ofFormer() bool { return m.Former != catalog.FormerOwner{} }
+
 func (m movedLetters) filter() *tierqv1.Filter {
 	is := func(header string, values ...string) *tierqv1.FilterTerm {
 		return &tierqv1.FilterTerm{Header: header, Values: values}
 	}
-	terms := []*tierqv1.FilterTerm{is(outbox.HeaderQueue, m.source), is(outbox.HeaderGroup, m.Group)}
+	terms := []*tierqv1.FilterTerm{
+		is(outbox.HeaderQueue, cmp.Or(m.Former.Queue, m.source)), is(outbox.HeaderGroup, cmp.Or(m.Former.Group, m.Group)),
+	}
 	if m.OnePartition != 0 {
 		terms = append(terms, is(outbox.HeaderPartition, fmt.Sprint(m.OnePartition-1)))
 	}

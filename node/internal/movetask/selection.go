@@ -25,7 +25,15 @@ type selection struct {
 
 func checkSelection(m *tierqv1.LetterSelection, q catalog.Queue) error {
 	named, n := m.GetAddresses(), len(q.Shards)
-	switch {
+	ofOtherQueue := cmp.Or(m.GetFormerQueue(), q.Name) != q.Name
+	switch group := m.GetFormerGroup(); {
+	case ofOtherQueue && !queue.ValidName(m.GetFormerQueue()):
+		return code.New(code.InvalidName, "letters.former_queue: %s", code.InvalidName.Info().Text)
+	case group != "" && group != api.DefaultGroup && !queue.ValidName(group):
+		return code.New(code.InvalidName, "letters.former_group: %s", code.InvalidName.Info().Text)
+	case ofOtherQueue && (len(named) > 0 && m.Partition == nil || m.GetPartition() >= catalog.MaxPartitions):
+		return code.New(code.InvalidArgument, "partition: addresses belong to one partition of the former queue: name "+
+			"it, from 0 to %d", catalog.MaxPartitions-1)
 	case len(named) > catalog.MaxRedriveAddresses:
 		return code.New(code.BatchTooLarge, "letters.addresses: %d in one call, at most %d are allowed: split it",
 			len(named), catalog.MaxRedriveAddresses)
@@ -36,7 +44,7 @@ func checkSelection(m *tierqv1.LetterSelection, q catalog.Queue) error {
 	case len(named) > 0 && m.Partition == nil && n > 1:
 		return code.New(code.InvalidArgument, "partition: addresses belong to one partition, and the queue has %d: "+
 			"name it", n)
-	case int(m.GetPartition()) >= n:
+	case int(m.GetPartition()) >= n && !ofOtherQueue:
 		return code.New(code.UnknownPartition, "partition: %d, the queue has %d, numbered from 0", m.GetPartition(), n)
 	case m.GetOlderThanMs() > maxOlderMs:
 		return code.New(code.InvalidArgument, "letters.older_than_ms: %d is more than ten years", m.GetOlderThanMs())
@@ -47,8 +55,8 @@ func checkSelection(m *tierqv1.LetterSelection, q catalog.Queue) error {
 }
 
 // selectLetters looks up what a call names. A dead-letter queue that the group names and that does not exist has no
-// letters.
-func (s service) selectLetters(ctx context.Context, name, group string,
+// letters. The caller needs the role on a former queue as on the request's own.
+func (s service) selectLetters(ctx context.Context, name, group string, role api.Role,
 	m *tierqv1.LetterSelection) (sel selection, err error) {
 	if m == nil {
 		m = &tierqv1.LetterSelection{}
@@ -65,12 +73,24 @@ func (s service) selectLetters(ctx context.Context, name, group string,
 	if sel.Addresses = slices.Compact(slices.Sorted(slices.Values(m.GetAddresses()))); m.Partition != nil {
 		sel.OnePartition = m.GetPartition() + 1
 	}
+	own := catalog.FormerOwner{Queue: name, Group: sel.Group}
+	former := catalog.FormerOwner{Queue: cmp.Or(m.GetFormerQueue(), name), Group: cmp.Or(m.GetFormerGroup(), sel.Group)}
+	if former != own {
+		sel.Former = former
+	}
+	if err := api.Permit(ctx, "letters.former_queue", role, former.Queue); err != nil {
+		return sel, err
+	}
 	if sel.group, err = s.findGroup(ctx, sel.queue, sel.Group); err != nil {
 		return sel, err
 	}
 	dead := m.GetDeadLetterQueue()
 	if m.DeadLetterQueue == nil {
 		dead = sel.group[0].GetConfig().GetDeadLetterQueue()
+	}
+	if dead == "" && sel.ofFormer() {
+		return sel, code.New(code.InvalidArgument, "letters.dead_letter_queue: name the queue that has the dead letters "+
+			"of the former group")
 	}
 	if dead == "" {
 		return sel, nil

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/route"
@@ -43,7 +44,7 @@ func (s service) start(ctx context.Context, m *tierqv1.StartRedriveRequest) (cat
 	if err != nil {
 		return catalog.Redrive{}, err
 	}
-	sel, err := s.selectLetters(ctx, m.GetQueue(), m.GetGroup(), m.GetLetters())
+	sel, err := s.selectLetters(ctx, m.GetQueue(), m.GetGroup(), api.RoleAdmin, m.GetLetters())
 	if err != nil {
 		return catalog.Redrive{}, err
 	}
@@ -66,6 +67,9 @@ func (s service) start(ctx context.Context, m *tierqv1.StartRedriveRequest) (cat
 // measure returns the last addresses of the partitions in which the group has dead letters, and those of the
 // dead-letter queue. Later letters are not the redrive's, so it ends although letters keep dying.
 func (s service) measure(ctx context.Context, sel selection) (ends, movedEnds []uint64, err error) {
+	if sel.ofFormer() { // The group's own letters stay.
+		sel.group = nil
+	}
 	if sel.group, err = s.awaitExports(ctx, sel); err != nil {
 		return nil, nil, err
 	}
@@ -168,7 +172,7 @@ func describeRedrive(r catalog.Redrive) *tierqv1.Redrive {
 		State: tierqv1.RedriveState(r.State), Redriven: r.Redriven, Skipped: r.Skipped,
 		Letters: &tierqv1.LetterSelection{
 			Addresses: r.Addresses, ReasonPrefix: r.ReasonPrefix, OlderThanMs: r.OlderMs,
-			DeadLetterQueue: &r.DeadLetterQueue,
+			DeadLetterQueue: &r.DeadLetterQueue, FormerQueue: r.Former.Queue, FormerGroup: r.Former.Group,
 		},
 	}
 	if r.OnePartition != 0 {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -58,11 +59,12 @@ func (s service) ListMovedLetters(ctx context.Context, req *connect.Request[tier
 	if m.GetLimit() > maxPage {
 		return nil, code.New(code.InvalidArgument, "limit: %d, at most %d are allowed", m.GetLimit(), maxPage)
 	}
-	sel, err := s.selectLetters(ctx, m.GetQueue(), m.GetGroup(), m.GetLetters())
+	sel, err := s.selectLetters(ctx, m.GetQueue(), m.GetGroup(), api.RoleConsume, m.GetLetters())
 	if err != nil {
 		return nil, err
 	}
 	out, reasons := &tierqv1.ListMovedLettersResponse{DeadLetterQueue: sel.DeadLetterQueue}, tally{}
+	out.Former = m.GetLetters().GetFormerQueue()+m.GetLetters().GetFormerGroup() != ""
 	room := func() int {
 		switch {
 		case m.GetCount():
@@ -91,7 +93,7 @@ func (s service) ListMovedLetters(ctx context.Context, req *connect.Request[tier
 func (s service) PurgeMovedLetters(ctx context.Context, req *connect.Request[tierqv1.PurgeMovedLettersRequest],
 ) (*connect.Response[tierqv1.PurgeMovedLettersResponse], error) {
 	m := req.Msg
-	sel, err := s.selectLetters(ctx, m.GetQueue(), m.GetGroup(), m.GetLetters())
+	sel, err := s.selectLetters(ctx, m.GetQueue(), m.GetGroup(), api.RoleAdmin, m.GetLetters())
 	if err != nil {
 		return nil, err
 	}

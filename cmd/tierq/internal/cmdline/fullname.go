@@ -11,7 +11,7 @@ import (
 )
 
 // queueFlags lists the flags whose value is a queue's name or a prefix of a name, and so may begin with TENANT/.
-var queueFlags = []string{"queue", "as", "dead-letter-queue", "prefix"}
+var queueFlags = []string{"queue", "as", "dead-letter-queue", "prefix", "to-queue", "former-queue"}
 
 // moveTenants lets c accept a queue as TENANT/QUEUE, the form that the doctor, the console and the metrics print. It
 // strips the tenant from the arguments, which it changes in place, and from the flags. It then sets --tenant to that
@@ -94,8 +94,8 @@ func (n *fullNames) takeFlag(f *pflag.Flag) error {
 		}
 		return list.Replace(names)
 	}
-	if f.Name == "dead-letter-queue" && !strings.Contains(f.Value.String(), "/") {
-		return nil // This name needs no tenant: a dead-letter queue is always in the tenant of its source queue.
+	if strings.HasSuffix(f.Name, "-queue") && !strings.Contains(f.Value.String(), "/") {
+		return nil // This name needs no tenant: a dead-letter queue or a move's target is in the tenant of its source.
 	}
 	return f.Value.Set(n.take(f.Value.String()))
 }

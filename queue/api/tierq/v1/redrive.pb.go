@@ -93,8 +93,13 @@ type LetterSelection struct {
 	// The queue to search for moved dead letters. If absent, the group's current dead-letter queue is searched. If empty,
 	// no queue is searched.
 	DeadLetterQueue *string `protobuf:"bytes,5,opt,name=dead_letter_queue,json=deadLetterQueue,proto3,oneof" json:"dead_letter_queue,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If either is set, selects only the moved dead letters of this queue and group, in place of the group's own. The
+	// former queue and group need not exist, and each defaults to that of the request. The partition and the addresses
+	// are then those of the former queue.
+	FormerQueue   string `protobuf:"bytes,6,opt,name=former_queue,json=formerQueue,proto3" json:"former_queue,omitempty"`
+	FormerGroup   string `protobuf:"bytes,7,opt,name=former_group,json=formerGroup,proto3" json:"former_group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LetterSelection) Reset() {
@@ -158,6 +163,20 @@ func (x *LetterSelection) GetOlderThanMs() uint64 {
 func (x *LetterSelection) GetDeadLetterQueue() string {
 	if x != nil && x.DeadLetterQueue != nil {
 		return *x.DeadLetterQueue
+	}
+	return ""
+}
+
+func (x *LetterSelection) GetFormerQueue() string {
+	if x != nil {
+		return x.FormerQueue
+	}
+	return ""
+}
+
+func (x *LetterSelection) GetFormerGroup() string {
+	if x != nil {
+		return x.FormerGroup
 	}
 	return ""
 }
@@ -723,6 +742,8 @@ type ListMovedLettersResponse struct {
 	// The position to continue from. A next_address of 0 means that nothing is left.
 	NextPartition uint32 `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	NextAddress   uint64 `protobuf:"varint,6,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
+	// Confirms that the call has gone by the request's former queue or group.
+	Former        bool `protobuf:"varint,7,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -797,6 +818,13 @@ func (x *ListMovedLettersResponse) GetNextAddress() uint64 {
 		return x.NextAddress
 	}
 	return 0
+}
+
+func (x *ListMovedLettersResponse) GetFormer() bool {
+	if x != nil {
+		return x.Former
+	}
+	return false
 }
 
 type PurgeMovedLettersRequest struct {
@@ -949,13 +977,15 @@ var File_tierq_v1_redrive_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_redrive_proto_rawDesc = "" +
 	"\n" +
-	"\x16tierq/v1/redrive.proto\x12\btierq.v1\x1a\x16tierq/v1/monitor.proto\x1a\x14tierq/v1/tierq.proto\"\xf0\x01\n" +
+	"\x16tierq/v1/redrive.proto\x12\btierq.v1\x1a\x16tierq/v1/monitor.proto\x1a\x14tierq/v1/tierq.proto\"\xb6\x02\n" +
 	"\x0fLetterSelection\x12!\n" +
 	"\tpartition\x18\x01 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\x04R\taddresses\x12#\n" +
 	"\rreason_prefix\x18\x03 \x01(\tR\freasonPrefix\x12\"\n" +
 	"\rolder_than_ms\x18\x04 \x01(\x04R\volderThanMs\x12/\n" +
-	"\x11dead_letter_queue\x18\x05 \x01(\tH\x01R\x0fdeadLetterQueue\x88\x01\x01B\f\n" +
+	"\x11dead_letter_queue\x18\x05 \x01(\tH\x01R\x0fdeadLetterQueue\x88\x01\x01\x12!\n" +
+	"\fformer_queue\x18\x06 \x01(\tR\vformerQueue\x12!\n" +
+	"\fformer_group\x18\a \x01(\tR\vformerGroupB\f\n" +
 	"\n" +
 	"_partitionB\x14\n" +
 	"\x12_dead_letter_queue\"\x84\x03\n" +
@@ -999,14 +1029,15 @@ const file_tierq_v1_redrive_proto_rawDesc = "" +
 	"\x0efrom_partition\x18\x04 \x01(\rR\rfromPartition\x12!\n" +
 	"\ffrom_address\x18\x05 \x01(\x04R\vfromAddress\x12\x14\n" +
 	"\x05limit\x18\x06 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05count\x18\a \x01(\bR\x05count\"\x93\x02\n" +
+	"\x05count\x18\a \x01(\bR\x05count\"\xab\x02\n" +
 	"\x18ListMovedLettersResponse\x12*\n" +
 	"\x11dead_letter_queue\x18\x01 \x01(\tR\x0fdeadLetterQueue\x127\n" +
 	"\fdead_letters\x18\x02 \x03(\v2\x14.tierq.v1.DeadLetterR\vdeadLetters\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12.\n" +
 	"\areasons\x18\x04 \x03(\v2\x14.tierq.v1.DeadReasonR\areasons\x12%\n" +
 	"\x0enext_partition\x18\x05 \x01(\rR\rnextPartition\x12!\n" +
-	"\fnext_address\x18\x06 \x01(\x04R\vnextAddress\"\xdb\x01\n" +
+	"\fnext_address\x18\x06 \x01(\x04R\vnextAddress\x12\x16\n" +
+	"\x06former\x18\a \x01(\bR\x06former\"\xdb\x01\n" +
 	"\x18PurgeMovedLettersRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x123\n" +

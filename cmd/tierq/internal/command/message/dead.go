@@ -47,7 +47,7 @@ func deadList(a *cli.App) *cobra.Command {
 				return cli.Usagef("--limit %d: must be at least 1", limit)
 			}
 			cursorIn := in
-			if moved = moved || which.dead.String() != ""; moved {
+			if moved = moved || which.dead.String() != "" || which.ofFormer(); moved {
 				// The cursor is a position in the dead-letter queue, so it need not match --partition.
 				cursorIn = cli.PartitionFlag{}
 			}
@@ -96,18 +96,30 @@ type deadFilter struct {
 	reason string
 	older  time.Duration
 	dead   givenName
+	// The queue and group in which the moved dead letters have died, if these are not the command's own.
+	formerQueue, formerGroup string
 }
+
+// ofFormer reports whether the flags select the dead letters of a former queue or group, which are all moved ones.
+func (f *deadFilter) ofFormer() bool { return f.formerQueue != "" || f.formerGroup != "" }
 
 func (f *deadFilter) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.reason, "reason", "", "only dead letters whose reason begins with this text")
 	c.Flags().DurationVar(&f.older, "older", 0, "only messages that have been dead letters for at least this long")
 	c.Flags().Var(&f.dead, "dead-letter-queue",
 		"look for moved dead letters in this queue; an empty value skips them (default: the group's dead-letter queue)")
+	c.Flags().StringVar(&f.formerQueue, "former-queue", "",
+		"select the moved dead letters of this queue, which QUEUE has replaced, instead of the group's own")
+	c.Flags().StringVar(&f.formerGroup, "former-group", "",
+		"select the moved dead letters of this group, which --group has replaced, instead of the group's own")
 }
 
 func (f *deadFilter) check() error {
 	if f.older < 0 || len(f.reason) > 255 {
 		return cli.Usagef("--older cannot be negative, and --reason is at most 255 bytes")
+	}
+	if f.ofFormer() {
+		return cli.CheckQueueAndGroup(cmp.Or(f.formerQueue, "any"), f.formerGroup)
 	}
 	return nil
 }
@@ -270,7 +282,7 @@ func deadPurge(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if moved = moved || f.dead.String() != ""; moved && f.from > 0 {
+			if moved = moved || f.dead.String() != "" || f.ofFormer(); moved && f.from > 0 {
 				return cli.Usagef("--moved cannot be combined with --from")
 			}
 			purge := func(ctx context.Context, c *client.Client) (uint64, error) {

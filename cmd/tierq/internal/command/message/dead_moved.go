@@ -34,7 +34,7 @@ func (n *givenName) Type() string { return "string" }
 func (f *deadFilter) selection(in cli.PartitionFlag, addresses []uint64) *tierqv1.LetterSelection {
 	return &tierqv1.LetterSelection{
 		Partition: in.Number, Addresses: addresses, ReasonPrefix: f.reason, OlderThanMs: f.ms(),
-		DeadLetterQueue: f.dead.given,
+		DeadLetterQueue: f.dead.given, FormerQueue: f.formerQueue, FormerGroup: f.formerGroup,
 	}
 }
 

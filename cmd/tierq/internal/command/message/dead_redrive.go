@@ -46,6 +46,10 @@ func deadRedrive(a *cli.App) *cobra.Command {
 				return cli.Usagef("--detach cannot be combined with --dry-run, --from or more than %d addresses",
 					catalog.MaxRedriveAddresses)
 			}
+			if r.ofFormer() && r.inGroupOnly() {
+				return cli.Usagef("--former-queue and --former-group cannot be combined with --from or more than %d "+
+					"addresses", catalog.MaxRedriveAddresses)
+			}
 			return a.WithFailFastClient(cmd.Context(), r.run)
 		},
 	}
@@ -77,6 +81,9 @@ const deadQueueTimeout = 2 * time.Second
 // can still be redriven. This matters because dead letters pile up in the group exactly when the dead-letter queue has
 // no quorum.
 func (r *redriveRun) affectsOnlyMoved(ctx context.Context, c *client.Client, err error) bool {
+	if r.ofFormer() {
+		return false // No dead letter in the group is selected.
+	}
 	if e := code.Of(err); e == nil || lacksRedrives(err) || e.Code.Info().Class == code.ClassPermanent {
 		return lacksRedrives(err)
 	}
@@ -123,10 +130,16 @@ func (r *redriveRun) run(ctx context.Context, c *client.Client) error {
 	if err = cmp.Or(err, outcomeOf(last)); err != nil && last.GetRedriven()+last.GetSkipped() == 0 {
 		return err
 	}
-	return errors.Join(r.printCounts(last.GetRedriven(), last.GetSkipped()), err)
+	return errors.Join(r.printCounts(ctx, c, last.GetRedriven(), last.GetSkipped()), err)
 }
 
-func (r *redriveRun) printCounts(redriven, skipped uint64) error {
+// printCounts prints the outcome, and then explains it if the redrive has found nothing or has skipped dead letters.
+func (r *redriveRun) printCounts(ctx context.Context, c *client.Client, redriven, skipped uint64) error {
+	if redriven+skipped == 0 {
+		defer r.noteOtherOwners(ctx, c)
+	} else if skipped > 0 && !r.ofFormer() {
+		defer noteParked(ctx, r.app, c, r.queue, r.group)
+	}
 	t := cli.NewTable("REDRIVEN", "SKIPPED")
 	t.AddRow(redriven, skipped)
 	return r.app.PrintOne(t)
@@ -142,7 +155,7 @@ func (r *redriveRun) runFromClient(ctx context.Context, c *client.Client, refusa
 	if err != nil && sum.GetRedriven()+sum.GetSkipped() == 0 {
 		return err
 	}
-	return errors.Join(r.printCounts(sum.GetRedriven(), sum.GetSkipped()), err)
+	return errors.Join(r.printCounts(ctx, c, sum.GetRedriven(), sum.GetSkipped()), err)
 }
 
 // reportLeftOut tells the user that the dead letters in the dead-letter queue were not redriven, because the fleet has
@@ -176,6 +189,9 @@ func (r *redriveRun) reportLeftOut(ctx context.Context, c *client.Client, refusa
 func (r *redriveRun) inGroup(ctx context.Context, c *client.Client,
 	dryRun bool) (*tierqv1.RedriveDeadLettersResponse, error) {
 	sum, f := &tierqv1.RedriveDeadLettersResponse{}, r.deadSelection
+	if r.ofFormer() {
+		return sum, nil
+	}
 	err := repeatUntilDone(r.app, &f, func(from, limit uint64) (uint64, uint64, error) {
 		res, err := c.RedriveSelected(ctx, &tierqv1.RedriveDeadLettersRequest{
 			Queue: r.queue, Partition: f.in.Number, FromPartition: f.next, Group: f.group,
@@ -209,6 +225,9 @@ func (r *redriveRun) count(ctx context.Context, c *client.Client) error {
 	}
 	if err != nil && matched == 0 {
 		return err
+	}
+	if matched == 0 {
+		defer r.noteOtherOwners(ctx, c)
 	}
 	return errors.Join(printMatched(r.app, matched), err)
 }

@@ -36,7 +36,9 @@ func deadStatus(a *cli.App) *cobra.Command {
 					for i, r := range all {
 						if follow && err == nil && (isActive(r) || len(args) > 1) {
 							all[i], err = followRedrive(ctx, a, c, args[0], r)
-							err = cmp.Or(err, outcomeOf(all[i]))
+							if err = cmp.Or(err, outcomeOf(all[i])); all[i].GetSkipped() > 0 {
+								defer noteParked(ctx, a, c, args[0], r.GetGroup())
+							}
 						}
 					}
 					return errors.Join(a.Print(redriveTable(all...)), err)

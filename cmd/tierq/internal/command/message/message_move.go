@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
-	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -179,10 +179,9 @@ func (r *moveRun) noteLeftBehind(ctx context.Context, c *client.Client) {
 		}
 		res, _ := c.ListMovedLetters(ctx, &tierqv1.ListMovedLettersRequest{Queue: r.queue, Group: group, Count: true})
 		if res.GetMatched() > 0 {
+			dead, former := res.GetDeadLetterQueue(), catalog.FormerOwner{Queue: r.queue, Group: group}
 			r.app.Note(fmt.Sprintf("the group has dead letters in the dead-letter queue %s, which stay there: %s "+
-				"delivers them to the target", res.GetDeadLetterQueue(), advice.Command(
-				"tierq dead redrive %s --group %s --all --dead-letter-queue %s --former-queue %s --former-group %s",
-				to, cmp.Or(r.spec.ToGroup, group), res.GetDeadLetterQueue(), r.queue, group)))
+				"delivers them to the target", dead, formerRedriveAdvice(to, cmp.Or(r.spec.ToGroup, group), dead, former)))
 		}
 	}
 }
