@@ -58,3 +58,19 @@ func (f finder) Act(ctx context.Context, r api.Act) (*tierqv1.ActOnMessagesRespo
 	}
 	return g.Act(ctx, f.turns, r)
 }
+
+// preview is the api.PreviewFunc of the listeners.
+func (f finder) preview(ctx context.Context, r api.Preview) (loss *tierqv1.Loss, err error) {
+	if r.Group != "" {
+		err = f.member.ReadGroup(ctx, r.Queue, r.Partition, r.Group, func(g partition.Group) (err error) {
+			loss, err = g.CountLoss(ctx, f.turns, r)
+			return err
+		})
+		return loss, err
+	}
+	err = f.member.ReadFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
+		loss, err = part.CountLoss(ctx, f.turns, r)
+		return err
+	})
+	return loss, err
+}

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -58,6 +59,36 @@ func (o *QueueOptions) Level() uint32 {
 		return LevelKeep
 	}
 	return 0
+}
+
+// KeepsLess reports whether a queue with these options may delete stored messages that it keeps with the options was.
+// Both must have their defaults.
+func (o *QueueOptions) KeepsLess(was *QueueOptions) bool {
+	return o.leavesLog(was) || o.retainsLess(was) || o.holdsLess(was) || o.keepsLessUnmatched(was) ||
+		isTighter(o.TTLMs, was.TTLMs)
+}
+
+// isTighter compares two limits, of which 0 is none.
+func isTighter(limit, was uint64) bool { return limit != 0 && (was == 0 || limit < was) }
+
+func (o *QueueOptions) leavesLog(was *QueueOptions) bool {
+	return was.Mode == ModeLog && o.Mode == ModeWork
+}
+
+func (o *QueueOptions) retainsLess(was *QueueOptions) bool {
+	return isTighter(o.RetainMs, was.RetainMs) || isTighter(o.RetainBytes, was.RetainBytes) ||
+		isTighter(o.RetainMessages, was.RetainMessages)
+}
+
+func (o *QueueOptions) holdsLess(was *QueueOptions) bool {
+	return isTighter(o.MaxBytes, was.MaxBytes) || isTighter(o.MaxMessages, was.MaxMessages) ||
+		o.Overflow == OverflowDropOldest && was.Overflow != OverflowDropOldest
+}
+
+func (o *QueueOptions) keepsLessUnmatched(was *QueueOptions) bool {
+	return cmp.Or(o.KeepUnmatchedMs, DefaultKeepUnmatchedMs) < cmp.Or(was.KeepUnmatchedMs, DefaultKeepUnmatchedMs) ||
+		cmp.Or(o.KeepUnmatchedBytes, DefaultKeepUnmatchedBytes) <
+			cmp.Or(was.KeepUnmatchedBytes, DefaultKeepUnmatchedBytes)
 }
 
 // EnsureDefaults fills zero values.

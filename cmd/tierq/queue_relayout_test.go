@@ -21,7 +21,7 @@ func testLayoutFlagsAreChecked(t *testing.T) {
 		"queue configure --all --witnesses 0":           "use --replicas 3",
 		"queue configure q --all --replicas 3":          "a queue or --all",
 		"queue configure --all --replicas 3 --ttl 1h":   "give --ttl in a command of its own",
-		"queue configure q --dry-run --ttl 1h":          "give --ttl in a command of its own",
+		"queue configure q --dry-run --cancel --ttl 1h": "give --ttl in a command of its own",
 		"queue configure --all --replicas 3 --tenant t": "leave --tenant out",
 		"queue configure q --cancel --replicas 3":       "leave --replicas and --witnesses out",
 		"host pause-repair 2":                           "give either --for DURATION",

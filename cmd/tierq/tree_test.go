@@ -71,8 +71,8 @@ func TestCreateAndConfigureTakeTheSameFlags(t *testing.T) {
 			create = append(create, f.Name+" "+f.Value.Type())
 		})
 		commandAt(t, noun+" configure").LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if noun == "queue" && slices.Contains([]string{"all", "cancel", "dry-run", "no-wait"}, f.Name) {
-				return // These steer a change of layout.
+			if noun == "queue" && slices.Contains([]string{"all", "cancel", "dry-run", "no-wait", "yes"}, f.Name) {
+				return // These steer a change, and are no options.
 			}
 			if configure = append(configure, f.Name+" "+f.Value.Type()); strings.HasPrefix(f.Usage, "refused") {
 				refused = append(refused, f.Name)

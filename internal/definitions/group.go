@@ -123,3 +123,12 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 	}
 	return c
 }
+
+// LimitsKeys reports whether limits, which may be nil, go by key.
+func LimitsKeys(l *tierqv1.Limits) bool {
+	return l.GetRatePerKey().GetCount() != 0 || l.GetMaxInFlightPerKey() != 0
+}
+
+// FirstGroupSkips words the loss of a work queue's first group, if that does not start at the earliest message.
+const FirstGroupSkips = "the queue's first group skips %s, which the queue deletes after 5 minutes unless a group " +
+	"with an earlier start is created"

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -74,3 +75,6 @@ func (t *tenantPlanner) postpone(q tightening) {
 	}
 	t.add(last)
 }
+
+// KeepsLess reports whether a change of a queue's options can delete stored messages.
+func KeepsLess(have, want *tierqv1.QueueOptions) bool { return api.KeepsLess(have, want) }

@@ -51,6 +51,7 @@ var onlyReads = map[string]bool{
 	tierqv1connect.CheckServiceShardDiffProcedure:        true,
 	tierqv1connect.FleetServiceListEventsProcedure:       true,
 	tierqv1connect.FleetServiceListHostsProcedure:        true,
+	tierqv1connect.PreviewServicePreviewProcedure:        true,
 	tierqv1connect.SnapshotServiceRestoreStatusProcedure: true,
 	tierqv1connect.SnapshotServiceSaveShardProcedure:     true,
 	tierqv1connect.SnapshotServiceSnapshotQueueProcedure: true,

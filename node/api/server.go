@@ -66,6 +66,7 @@ type Server struct {
 	copyHold    CopyHoldFunc
 	schedules   Schedules
 	search      SearchFunc
+	preview     PreviewFunc
 	messages    Messages
 	groupHolds  GroupHolds
 	trail       Trail
@@ -104,6 +105,8 @@ type Options struct {
 	Schedules Schedules
 	// Search serves a Browse with a filter; nil refuses such a call.
 	Search SearchFunc
+	// Preview serves PreviewService; nil leaves that service out, and the counts in other answers.
+	Preview PreviewFunc
 	// Messages serves MessageService; nil leaves that service out.
 	Messages Messages
 	// GroupHolds serves HoldService; nil leaves that service out.
@@ -151,7 +154,7 @@ func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.backups, s.copyHold = backupService{o.Hold, o.RecordBackup}, o.CopyHold
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
-	s.groupHolds = o.GroupHolds
+	s.groupHolds, s.preview = o.GroupHolds, o.Preview
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -242,6 +245,9 @@ func (s *Server) Mount(mux Mux) {
 	if s.schedules != nil {
 		mux.Handle(tierqv1connect.NewScheduleServiceHandler(scheduleService{s}, opts...))
 	}
+	if s.preview != nil {
+		mux.Handle(tierqv1connect.NewPreviewServiceHandler(previewService{s}, opts...))
+	}
 	if s.groupHolds != nil {
 		mux.Handle(tierqv1connect.NewHoldServiceHandler(holdService{s}, opts...))
 	}
@@ -258,6 +264,7 @@ func (s *Server) Mount(mux Mux) {
 
 // intercept gives every page its size, and every error its details.
 func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
+	next = s.withPreview(next)
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		resp, err := s.serveUnary(ctx, req, next)
 		if err == nil {

@@ -58,6 +58,9 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	}
 	o.Messages, o.GroupHolds = struct{ Messages }{}, struct{ GroupHolds }{}
 	o.Monitor, o.Layouts, o.Schedules = struct{ Monitor }{}, struct{ Layouts }{}, struct{ Schedules }{}
+	if o.Backend == nil { // Otherwise each deleting call would ask the test's backend for a count.
+		o.Preview = func(context.Context, Preview) (*tierqv1.Loss, error) { return &tierqv1.Loss{}, nil }
+	}
 	server := NewServer(o)
 	server.Mount(mux)
 	server.MountRedrives(mux, struct {

@@ -51,7 +51,7 @@ func (c *Client) LocateQueue(ctx context.Context, name string) (*tierqv1.LocateQ
 
 // DeleteQueue deletes a queue with all its messages and groups.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	_, err := call(ctx, c, write(false), deleteQueue, &tierqv1.DeleteQueueRequest{Name: name})
+	_, err := c.DeleteQueueCounted(ctx, name)
 	return err
 }
 
@@ -77,7 +77,7 @@ func (c *Client) ListGroups(ctx context.Context, queue string) ([]*tierqv1.Group
 
 // DeleteGroup deletes a group and what it knows; the queue's messages stay.
 func (c *Client) DeleteGroup(ctx context.Context, queue, name string) error {
-	_, err := call(ctx, c, write(false), deleteGroup, &tierqv1.DeleteGroupRequest{Queue: queue, Name: name})
+	_, err := c.DeleteGroupCounted(ctx, queue, name)
 	return err
 }
 

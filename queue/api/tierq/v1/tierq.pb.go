@@ -1607,7 +1607,9 @@ func (x *DeleteQueueRequest) GetName() string {
 }
 
 type DeleteQueueResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the queue held.
+	Loss          *Loss `protobuf:"bytes,1,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1642,6 +1644,96 @@ func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
 	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{15}
 }
 
+func (x *DeleteQueueResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
+// Loss counts the messages that a change takes away, as they were just before the change. Each message counts once,
+// however many groups have it. PreviewService returns the same count without the change.
+type Loss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Messages that a group has yet to process, or that wait for the queue's first group.
+	Unfinished uint64 `protobuf:"varint,1,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// Dead letters that no other group has yet to process.
+	Dead uint64 `protobuf:"varint,2,opt,name=dead,proto3" json:"dead,omitempty"`
+	// Messages that no group's filter or start position selects.
+	Unmatched uint64 `protobuf:"varint,3,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	// The other messages of a log, which it keeps only for replay.
+	Finished uint64 `protobuf:"varint,4,opt,name=finished,proto3" json:"finished,omitempty"`
+	// If not empty, the counts may be too low, and this text says why.
+	Incomplete    string `protobuf:"bytes,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Loss) Reset() {
+	*x = Loss{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Loss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Loss) ProtoMessage() {}
+
+func (x *Loss) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Loss.ProtoReflect.Descriptor instead.
+func (*Loss) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Loss) GetUnfinished() uint64 {
+	if x != nil {
+		return x.Unfinished
+	}
+	return 0
+}
+
+func (x *Loss) GetDead() uint64 {
+	if x != nil {
+		return x.Dead
+	}
+	return 0
+}
+
+func (x *Loss) GetUnmatched() uint64 {
+	if x != nil {
+		return x.Unmatched
+	}
+	return 0
+}
+
+func (x *Loss) GetFinished() uint64 {
+	if x != nil {
+		return x.Finished
+	}
+	return 0
+}
+
+func (x *Loss) GetIncomplete() string {
+	if x != nil {
+		return x.Incomplete
+	}
+	return ""
+}
+
 type Header struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1652,7 +1744,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1756,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[16]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1769,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{16}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Header) GetName() string {
@@ -1722,7 +1814,7 @@ type OutMessage struct {
 
 func (x *OutMessage) Reset() {
 	*x = OutMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1826,7 @@ func (x *OutMessage) String() string {
 func (*OutMessage) ProtoMessage() {}
 
 func (x *OutMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[17]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1839,7 @@ func (x *OutMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutMessage.ProtoReflect.Descriptor instead.
 func (*OutMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{17}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OutMessage) GetBody() []byte {
@@ -1854,7 +1946,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1958,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[18]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1971,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{18}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PublishRequest) GetQueue() string {
@@ -1967,7 +2059,7 @@ type PublishResult struct {
 
 func (x *PublishResult) Reset() {
 	*x = PublishResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2071,7 @@ func (x *PublishResult) String() string {
 func (*PublishResult) ProtoMessage() {}
 
 func (x *PublishResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[19]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2084,7 @@ func (x *PublishResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishResult.ProtoReflect.Descriptor instead.
 func (*PublishResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{19}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PublishResult) GetCode() uint32 {
@@ -2070,7 +2162,7 @@ type PublishedPart struct {
 
 func (x *PublishedPart) Reset() {
 	*x = PublishedPart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2174,7 @@ func (x *PublishedPart) String() string {
 func (*PublishedPart) ProtoMessage() {}
 
 func (x *PublishedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[20]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2187,7 @@ func (x *PublishedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedPart.ProtoReflect.Descriptor instead.
 func (*PublishedPart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{20}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PublishedPart) GetPartition() uint32 {
@@ -2150,7 +2242,7 @@ type PublishResponse struct {
 
 func (x *PublishResponse) Reset() {
 	*x = PublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2254,7 @@ func (x *PublishResponse) String() string {
 func (*PublishResponse) ProtoMessage() {}
 
 func (x *PublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[21]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2267,7 @@ func (x *PublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishResponse.ProtoReflect.Descriptor instead.
 func (*PublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{21}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PublishResponse) GetResults() []*PublishResult {
@@ -2284,7 +2376,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2388,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2401,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{22}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GroupConfig) GetLeaseMs() uint64 {
@@ -2459,7 +2551,7 @@ type Filter struct {
 
 func (x *Filter) Reset() {
 	*x = Filter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2563,7 @@ func (x *Filter) String() string {
 func (*Filter) ProtoMessage() {}
 
 func (x *Filter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2576,7 @@ func (x *Filter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Filter.ProtoReflect.Descriptor instead.
 func (*Filter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Filter) GetClauses() []*FilterClause {
@@ -2511,7 +2603,7 @@ type FilterClause struct {
 
 func (x *FilterClause) Reset() {
 	*x = FilterClause{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2615,7 @@ func (x *FilterClause) String() string {
 func (*FilterClause) ProtoMessage() {}
 
 func (x *FilterClause) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2628,7 @@ func (x *FilterClause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterClause.ProtoReflect.Descriptor instead.
 func (*FilterClause) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FilterClause) GetTerms() []*FilterTerm {
@@ -2563,7 +2655,7 @@ type FilterTerm struct {
 
 func (x *FilterTerm) Reset() {
 	*x = FilterTerm{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2575,7 +2667,7 @@ func (x *FilterTerm) String() string {
 func (*FilterTerm) ProtoMessage() {}
 
 func (x *FilterTerm) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2588,7 +2680,7 @@ func (x *FilterTerm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterTerm.ProtoReflect.Descriptor instead.
 func (*FilterTerm) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FilterTerm) GetHeader() string {
@@ -2643,7 +2735,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2747,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2760,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Limits) GetRate() *Rate {
@@ -2708,7 +2800,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2812,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2825,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -2820,7 +2912,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +2924,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +2937,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Group) GetQueue() string {
@@ -3109,7 +3201,7 @@ type GroupAccount struct {
 
 func (x *GroupAccount) Reset() {
 	*x = GroupAccount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3213,7 @@ func (x *GroupAccount) String() string {
 func (*GroupAccount) ProtoMessage() {}
 
 func (x *GroupAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3226,7 @@ func (x *GroupAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupAccount.ProtoReflect.Descriptor instead.
 func (*GroupAccount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GroupAccount) GetReady() uint64 {
@@ -3224,7 +3316,7 @@ type ParkedExport struct {
 
 func (x *ParkedExport) Reset() {
 	*x = ParkedExport{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3328,7 @@ func (x *ParkedExport) String() string {
 func (*ParkedExport) ProtoMessage() {}
 
 func (x *ParkedExport) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3341,7 @@ func (x *ParkedExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedExport.ProtoReflect.Descriptor instead.
 func (*ParkedExport) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ParkedExport) GetCode() uint32 {
@@ -3306,7 +3398,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3318,7 +3410,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3331,7 +3423,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Start) GetAt() string {
@@ -3372,7 +3464,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3476,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3489,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateGroupRequest) GetQueue() string {
@@ -3450,15 +3542,18 @@ func (x *CreateGroupRequest) GetPartition() uint32 {
 }
 
 type CreateGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The messages that a work queue's first group skips. They are deleted after 5 minutes, unless another group takes
+	// them. Absent if the group starts at the earliest message.
+	Loss          *Loss `protobuf:"bytes,2,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3565,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,12 +3578,19 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
 	if x != nil {
 		return x.Group
+	}
+	return nil
+}
+
+func (x *CreateGroupResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
 	}
 	return nil
 }
@@ -3504,7 +3606,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3618,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3631,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListGroupsRequest) GetQueue() string {
@@ -3555,7 +3657,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3669,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3682,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -3605,7 +3707,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3719,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3732,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteGroupRequest) GetQueue() string {
@@ -3662,14 +3764,16 @@ func (x *DeleteGroupRequest) GetId() uint64 {
 }
 
 type DeleteGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group's unfinished messages and dead letters.
+	Loss          *Loss `protobuf:"bytes,1,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3785,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3798,14 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DeleteGroupResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
 }
 
 type ResetGroupRequest struct {
@@ -3710,7 +3821,7 @@ type ResetGroupRequest struct {
 
 func (x *ResetGroupRequest) Reset() {
 	*x = ResetGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3833,7 @@ func (x *ResetGroupRequest) String() string {
 func (*ResetGroupRequest) ProtoMessage() {}
 
 func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3846,7 @@ func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResetGroupRequest) GetQueue() string {
@@ -3767,15 +3878,17 @@ func (x *ResetGroupRequest) GetPartition() uint32 {
 }
 
 type ResetGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The group's unfinished messages and dead letters before its new start.
+	Loss          *Loss `protobuf:"bytes,2,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResetGroupResponse) Reset() {
 	*x = ResetGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3900,7 @@ func (x *ResetGroupResponse) String() string {
 func (*ResetGroupResponse) ProtoMessage() {}
 
 func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,12 +3913,19 @@ func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResetGroupResponse) GetGroup() *Group {
 	if x != nil {
 		return x.Group
+	}
+	return nil
+}
+
+func (x *ResetGroupResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
 	}
 	return nil
 }
@@ -3823,7 +3943,7 @@ type MoveGroupRequest struct {
 
 func (x *MoveGroupRequest) Reset() {
 	*x = MoveGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3835,7 +3955,7 @@ func (x *MoveGroupRequest) String() string {
 func (*MoveGroupRequest) ProtoMessage() {}
 
 func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3848,7 +3968,7 @@ func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*MoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MoveGroupRequest) GetQueue() string {
@@ -3888,7 +4008,7 @@ type MoveGroupResponse struct {
 
 func (x *MoveGroupResponse) Reset() {
 	*x = MoveGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4020,7 @@ func (x *MoveGroupResponse) String() string {
 func (*MoveGroupResponse) ProtoMessage() {}
 
 func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4033,7 @@ func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*MoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MoveGroupResponse) GetGroup() *Group {
@@ -3961,7 +4081,7 @@ type ReceiveRequest struct {
 
 func (x *ReceiveRequest) Reset() {
 	*x = ReceiveRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4093,7 @@ func (x *ReceiveRequest) String() string {
 func (*ReceiveRequest) ProtoMessage() {}
 
 func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4106,7 @@ func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveRequest.ProtoReflect.Descriptor instead.
 func (*ReceiveRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReceiveRequest) GetQueue() string {
@@ -4110,7 +4230,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4242,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4255,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Message) GetAddress() uint64 {
@@ -4263,7 +4383,7 @@ type PartitionHome struct {
 
 func (x *PartitionHome) Reset() {
 	*x = PartitionHome{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4275,7 +4395,7 @@ func (x *PartitionHome) String() string {
 func (*PartitionHome) ProtoMessage() {}
 
 func (x *PartitionHome) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4288,7 +4408,7 @@ func (x *PartitionHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionHome.ProtoReflect.Descriptor instead.
 func (*PartitionHome) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PartitionHome) GetPartition() uint32 {
@@ -4340,7 +4460,7 @@ type ReceiveResponse struct {
 
 func (x *ReceiveResponse) Reset() {
 	*x = ReceiveResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4472,7 @@ func (x *ReceiveResponse) String() string {
 func (*ReceiveResponse) ProtoMessage() {}
 
 func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4485,7 @@ func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveResponse.ProtoReflect.Descriptor instead.
 func (*ReceiveResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReceiveResponse) GetMessages() []*Message {
@@ -4436,7 +4556,7 @@ type ClaimIdleRequest struct {
 
 func (x *ClaimIdleRequest) Reset() {
 	*x = ClaimIdleRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4568,7 @@ func (x *ClaimIdleRequest) String() string {
 func (*ClaimIdleRequest) ProtoMessage() {}
 
 func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4581,7 @@ func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleRequest.ProtoReflect.Descriptor instead.
 func (*ClaimIdleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClaimIdleRequest) GetQueue() string {
@@ -4541,7 +4661,7 @@ type ClaimIdleResponse struct {
 
 func (x *ClaimIdleResponse) Reset() {
 	*x = ClaimIdleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4553,7 +4673,7 @@ func (x *ClaimIdleResponse) String() string {
 func (*ClaimIdleResponse) ProtoMessage() {}
 
 func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4566,7 +4686,7 @@ func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleResponse.ProtoReflect.Descriptor instead.
 func (*ClaimIdleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ClaimIdleResponse) GetMessages() []*Message {
@@ -4618,7 +4738,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4630,7 +4750,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4643,7 +4763,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AckRequest) GetQueue() string {
@@ -4723,7 +4843,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4855,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4868,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NackRequest) GetQueue() string {
@@ -4837,7 +4957,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4969,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +4982,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReleaseRequest) GetQueue() string {
@@ -4961,7 +5081,7 @@ type RejectRequest struct {
 
 func (x *RejectRequest) Reset() {
 	*x = RejectRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4973,7 +5093,7 @@ func (x *RejectRequest) String() string {
 func (*RejectRequest) ProtoMessage() {}
 
 func (x *RejectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4986,7 +5106,7 @@ func (x *RejectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectRequest.ProtoReflect.Descriptor instead.
 func (*RejectRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RejectRequest) GetQueue() string {
@@ -5061,7 +5181,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5193,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5206,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExtendRequest) GetQueue() string {
@@ -5172,7 +5292,7 @@ type SettleResult struct {
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5184,7 +5304,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5197,7 +5317,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SettleResult) GetCode() uint32 {
@@ -5279,7 +5399,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5411,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5424,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SettleResponse) GetResults() []*SettleResult {
@@ -5333,7 +5453,7 @@ type PublishStreamResponse struct {
 
 func (x *PublishStreamResponse) Reset() {
 	*x = PublishStreamResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5345,7 +5465,7 @@ func (x *PublishStreamResponse) String() string {
 func (*PublishStreamResponse) ProtoMessage() {}
 
 func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5358,7 +5478,7 @@ func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishStreamResponse.ProtoReflect.Descriptor instead.
 func (*PublishStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PublishStreamResponse) GetOutcome() isPublishStreamResponse_Outcome {
@@ -5446,7 +5566,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5578,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5591,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConsumeStart) GetQueue() string {
@@ -5573,7 +5693,7 @@ type ConsumeSettle struct {
 
 func (x *ConsumeSettle) Reset() {
 	*x = ConsumeSettle{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5585,7 +5705,7 @@ func (x *ConsumeSettle) String() string {
 func (*ConsumeSettle) ProtoMessage() {}
 
 func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5598,7 +5718,7 @@ func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettle.ProtoReflect.Descriptor instead.
 func (*ConsumeSettle) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConsumeSettle) GetId() uint64 {
@@ -5700,7 +5820,7 @@ type ConsumeWindow struct {
 
 func (x *ConsumeWindow) Reset() {
 	*x = ConsumeWindow{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5712,7 +5832,7 @@ func (x *ConsumeWindow) String() string {
 func (*ConsumeWindow) ProtoMessage() {}
 
 func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5725,7 +5845,7 @@ func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindow.ProtoReflect.Descriptor instead.
 func (*ConsumeWindow) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConsumeWindow) GetMessages() uint32 {
@@ -5764,7 +5884,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5896,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5909,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConsumeRequest) GetRequest() isConsumeRequest_Request {
@@ -5878,7 +5998,7 @@ type ConsumeStarted struct {
 
 func (x *ConsumeStarted) Reset() {
 	*x = ConsumeStarted{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6010,7 @@ func (x *ConsumeStarted) String() string {
 func (*ConsumeStarted) ProtoMessage() {}
 
 func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6023,7 @@ func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStarted.ProtoReflect.Descriptor instead.
 func (*ConsumeStarted) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConsumeStarted) GetWindowMessages() uint32 {
@@ -5945,7 +6065,7 @@ type ConsumeMessages struct {
 
 func (x *ConsumeMessages) Reset() {
 	*x = ConsumeMessages{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5957,7 +6077,7 @@ func (x *ConsumeMessages) String() string {
 func (*ConsumeMessages) ProtoMessage() {}
 
 func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5970,7 +6090,7 @@ func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeMessages.ProtoReflect.Descriptor instead.
 func (*ConsumeMessages) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConsumeMessages) GetMessages() []*Message {
@@ -5997,7 +6117,7 @@ type ConsumeSettled struct {
 
 func (x *ConsumeSettled) Reset() {
 	*x = ConsumeSettled{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6009,7 +6129,7 @@ func (x *ConsumeSettled) String() string {
 func (*ConsumeSettled) ProtoMessage() {}
 
 func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6022,7 +6142,7 @@ func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettled.ProtoReflect.Descriptor instead.
 func (*ConsumeSettled) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConsumeSettled) GetId() uint64 {
@@ -6052,7 +6172,7 @@ type ConsumeWindowed struct {
 
 func (x *ConsumeWindowed) Reset() {
 	*x = ConsumeWindowed{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6064,7 +6184,7 @@ func (x *ConsumeWindowed) String() string {
 func (*ConsumeWindowed) ProtoMessage() {}
 
 func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6077,7 +6197,7 @@ func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindowed.ProtoReflect.Descriptor instead.
 func (*ConsumeWindowed) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ConsumeWindowed) GetId() uint64 {
@@ -6110,7 +6230,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6122,7 +6242,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6135,7 +6255,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ConsumeResponse) GetResponse() isConsumeResponse_Response {
@@ -6251,7 +6371,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6263,7 +6383,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6276,7 +6396,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeadLetter) GetAddress() uint64 {
@@ -6390,7 +6510,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6402,7 +6522,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6415,7 +6535,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListDeadLettersRequest) GetQueue() string {
@@ -6487,7 +6607,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6499,7 +6619,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6512,7 +6632,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -6562,7 +6682,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6574,7 +6694,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6587,7 +6707,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RedriveDeadLettersRequest) GetQueue() string {
@@ -6683,7 +6803,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6695,7 +6815,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6708,7 +6828,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -6767,7 +6887,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6779,7 +6899,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6912,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PurgeDeadLettersRequest) GetQueue() string {
@@ -6878,7 +6998,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +7010,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +7023,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PurgeDeadLettersResponse) GetPurged() uint64 {
@@ -6980,7 +7100,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +7112,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7005,7 +7125,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Host) GetId() uint64 {
@@ -7153,7 +7273,7 @@ type PeerRelay struct {
 
 func (x *PeerRelay) Reset() {
 	*x = PeerRelay{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7285,7 @@ func (x *PeerRelay) String() string {
 func (*PeerRelay) ProtoMessage() {}
 
 func (x *PeerRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7298,7 @@ func (x *PeerRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRelay.ProtoReflect.Descriptor instead.
 func (*PeerRelay) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *PeerRelay) GetFromHost() uint64 {
@@ -7203,7 +7323,7 @@ type FleetStatusRequest struct {
 
 func (x *FleetStatusRequest) Reset() {
 	*x = FleetStatusRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7335,7 @@ func (x *FleetStatusRequest) String() string {
 func (*FleetStatusRequest) ProtoMessage() {}
 
 func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7348,7 @@ func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusRequest.ProtoReflect.Descriptor instead.
 func (*FleetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
 }
 
 type FleetStatusResponse struct {
@@ -7254,7 +7374,7 @@ type FleetStatusResponse struct {
 
 func (x *FleetStatusResponse) Reset() {
 	*x = FleetStatusResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7266,7 +7386,7 @@ func (x *FleetStatusResponse) String() string {
 func (*FleetStatusResponse) ProtoMessage() {}
 
 func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7279,7 +7399,7 @@ func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusResponse.ProtoReflect.Descriptor instead.
 func (*FleetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FleetStatusResponse) GetFleetId() string {
@@ -7373,7 +7493,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7385,7 +7505,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7398,7 +7518,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *OpenFiles) GetLimit() uint64 {
@@ -7439,7 +7559,7 @@ type ShardDigestRequest struct {
 
 func (x *ShardDigestRequest) Reset() {
 	*x = ShardDigestRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7571,7 @@ func (x *ShardDigestRequest) String() string {
 func (*ShardDigestRequest) ProtoMessage() {}
 
 func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7584,7 @@ func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestRequest.ProtoReflect.Descriptor instead.
 func (*ShardDigestRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ShardDigestRequest) GetQueue() string {
@@ -7495,7 +7615,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7507,7 +7627,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7520,7 +7640,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReplicaDigest) GetReplicaId() uint64 {
@@ -7568,7 +7688,7 @@ type ShardDigestResponse struct {
 
 func (x *ShardDigestResponse) Reset() {
 	*x = ShardDigestResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7580,7 +7700,7 @@ func (x *ShardDigestResponse) String() string {
 func (*ShardDigestResponse) ProtoMessage() {}
 
 func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7593,7 +7713,7 @@ func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestResponse.ProtoReflect.Descriptor instead.
 func (*ShardDigestResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ShardDigestResponse) GetShard() uint64 {
@@ -7624,7 +7744,7 @@ type BenchProposeRequest struct {
 
 func (x *BenchProposeRequest) Reset() {
 	*x = BenchProposeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7636,7 +7756,7 @@ func (x *BenchProposeRequest) String() string {
 func (*BenchProposeRequest) ProtoMessage() {}
 
 func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7649,7 +7769,7 @@ func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeRequest.ProtoReflect.Descriptor instead.
 func (*BenchProposeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *BenchProposeRequest) GetQueue() string {
@@ -7700,7 +7820,7 @@ type BenchProposeResponse struct {
 
 func (x *BenchProposeResponse) Reset() {
 	*x = BenchProposeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7712,7 +7832,7 @@ func (x *BenchProposeResponse) String() string {
 func (*BenchProposeResponse) ProtoMessage() {}
 
 func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7725,7 +7845,7 @@ func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeResponse.ProtoReflect.Descriptor instead.
 func (*BenchProposeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *BenchProposeResponse) GetCommands() uint64 {
@@ -7780,7 +7900,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7792,7 +7912,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7805,7 +7925,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *PurgeQueueRequest) GetQueue() string {
@@ -7850,14 +7970,16 @@ type PurgeQueueResponse struct {
 	// Every message up to this address has been removed.
 	PurgedTo uint64 `protobuf:"varint,2,opt,name=purged_to,json=purgedTo,proto3" json:"purged_to,omitempty"`
 	// True if the operation id was used before, which means that the first call has taken effect.
-	Repeated      bool `protobuf:"varint,3,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	Repeated bool `protobuf:"varint,3,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// The purged messages by state. A work queue's finished messages are left out.
+	Loss          *Loss `protobuf:"bytes,4,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7869,7 +7991,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7882,7 +8004,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -7906,6 +8028,13 @@ func (x *PurgeQueueResponse) GetRepeated() bool {
 	return false
 }
 
+func (x *PurgeQueueResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
 type ConfigureQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -7920,7 +8049,7 @@ type ConfigureQueueRequest struct {
 
 func (x *ConfigureQueueRequest) Reset() {
 	*x = ConfigureQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7932,7 +8061,7 @@ func (x *ConfigureQueueRequest) String() string {
 func (*ConfigureQueueRequest) ProtoMessage() {}
 
 func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7945,7 +8074,7 @@ func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ConfigureQueueRequest) GetQueue() string {
@@ -7980,7 +8109,7 @@ type QueueLabels struct {
 
 func (x *QueueLabels) Reset() {
 	*x = QueueLabels{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7992,7 +8121,7 @@ func (x *QueueLabels) String() string {
 func (*QueueLabels) ProtoMessage() {}
 
 func (x *QueueLabels) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8005,7 +8134,7 @@ func (x *QueueLabels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLabels.ProtoReflect.Descriptor instead.
 func (*QueueLabels) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *QueueLabels) GetLabels() map[string]string {
@@ -8023,15 +8152,17 @@ func (x *QueueLabels) GetVersion() uint64 {
 }
 
 type ConfigureQueueResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The stored messages that the new options delete, at once or with the next publishes. Absent for new labels.
+	Loss          *Loss `protobuf:"bytes,2,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8043,7 +8174,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8056,12 +8187,19 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
 	if x != nil {
 		return x.Queue
+	}
+	return nil
+}
+
+func (x *ConfigureQueueResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
 	}
 	return nil
 }
@@ -8079,7 +8217,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8091,7 +8229,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8104,7 +8242,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -8129,15 +8267,17 @@ func (x *GrowQueueRequest) GetCancel() bool {
 }
 
 type GrowQueueResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// As in PreviewResponse. The growth can be cancelled until the new partitions are in use.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8149,7 +8289,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8162,12 +8302,19 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
 	if x != nil {
 		return x.Queue
+	}
+	return nil
+}
+
+func (x *GrowQueueResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -8182,7 +8329,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8194,7 +8341,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8207,7 +8354,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -8226,7 +8373,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8238,7 +8385,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8251,7 +8398,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -8287,7 +8434,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8299,7 +8446,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8312,7 +8459,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Growth) GetQueue() string {
@@ -8394,7 +8541,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8406,7 +8553,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8419,7 +8566,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -8438,7 +8585,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8450,7 +8597,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8463,7 +8610,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -8482,7 +8629,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8641,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8654,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -8526,7 +8673,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8538,7 +8685,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8551,7 +8698,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -8578,7 +8725,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8590,7 +8737,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8603,7 +8750,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -8650,7 +8797,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8662,7 +8809,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8675,7 +8822,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -8697,7 +8844,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8709,7 +8856,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8722,7 +8869,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -8755,7 +8902,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8767,7 +8914,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8780,7 +8927,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -8802,7 +8949,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8814,7 +8961,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8827,7 +8974,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -8860,7 +9007,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8872,7 +9019,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8885,7 +9032,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -8909,7 +9056,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8921,7 +9068,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8934,7 +9081,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -8979,7 +9126,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8991,7 +9138,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9004,7 +9151,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -9056,7 +9203,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9215,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9228,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Consumer) GetName() string {
@@ -9127,7 +9274,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9139,7 +9286,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9152,7 +9299,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -9221,7 +9368,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9233,7 +9380,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9246,7 +9393,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -9337,7 +9484,7 @@ type ExplainGroupResponse struct {
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9349,7 +9496,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9362,7 +9509,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -9566,7 +9713,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9578,7 +9725,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9591,7 +9738,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -9634,7 +9781,7 @@ type DelayedMessage struct {
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9646,7 +9793,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9659,7 +9806,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -9743,7 +9890,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9755,7 +9902,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9768,7 +9915,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -9829,7 +9976,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9841,7 +9988,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9854,7 +10001,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -9899,7 +10046,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9911,7 +10058,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9924,7 +10071,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -9970,7 +10117,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9982,7 +10129,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9995,7 +10142,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -10044,7 +10191,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10056,7 +10203,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10069,7 +10216,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -10109,7 +10256,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10121,7 +10268,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10134,7 +10281,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -10218,7 +10365,7 @@ type BrowsedMessage struct {
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10230,7 +10377,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10243,7 +10390,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -10352,7 +10499,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10364,7 +10511,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10377,7 +10524,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -10419,7 +10566,7 @@ type FilterCount struct {
 
 func (x *FilterCount) Reset() {
 	*x = FilterCount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10431,7 +10578,7 @@ func (x *FilterCount) String() string {
 func (*FilterCount) ProtoMessage() {}
 
 func (x *FilterCount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10444,7 +10591,7 @@ func (x *FilterCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterCount.ProtoReflect.Descriptor instead.
 func (*FilterCount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FilterCount) GetCompared() uint64 {
@@ -10474,7 +10621,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10486,7 +10633,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10499,7 +10646,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -10548,7 +10695,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10560,7 +10707,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10573,7 +10720,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{120}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -10758,8 +10905,19 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"partitions\x18\x03 \x03(\v2\x13.tierq.v1.PartitionR\n" +
 	"partitions\"(\n" +
 	"\x12DeleteQueueRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
-	"\x13DeleteQueueResponse\"2\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"9\n" +
+	"\x13DeleteQueueResponse\x12\"\n" +
+	"\x04loss\x18\x01 \x01(\v2\x0e.tierq.v1.LossR\x04loss\"\x94\x01\n" +
+	"\x04Loss\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x01 \x01(\x04R\n" +
+	"unfinished\x12\x12\n" +
+	"\x04dead\x18\x02 \x01(\x04R\x04dead\x12\x1c\n" +
+	"\tunmatched\x18\x03 \x01(\x04R\tunmatched\x12\x1a\n" +
+	"\bfinished\x18\x04 \x01(\x04R\bfinished\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x05 \x01(\tR\n" +
+	"incomplete\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\xc2\x02\n" +
@@ -10943,9 +11101,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\foperation_id\x18\x06 \x01(\x04R\voperationId\x12!\n" +
 	"\tpartition\x18\a \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
 	"\n" +
-	"_partition\"<\n" +
+	"_partition\"`\n" +
 	"\x13CreateGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"Z\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\x12\"\n" +
+	"\x04loss\x18\x02 \x01(\v2\x0e.tierq.v1.LossR\x04loss\"Z\n" +
 	"\x11ListGroupsRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
@@ -10959,17 +11118,19 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x03 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x0e\n" +
 	"\x02id\x18\x04 \x01(\x04R\x02idB\f\n" +
 	"\n" +
-	"_partition\"\x15\n" +
-	"\x13DeleteGroupResponse\"\x95\x01\n" +
+	"_partition\"9\n" +
+	"\x13DeleteGroupResponse\x12\"\n" +
+	"\x04loss\x18\x01 \x01(\v2\x0e.tierq.v1.LossR\x04loss\"\x95\x01\n" +
 	"\x11ResetGroupRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12%\n" +
 	"\x05start\x18\x03 \x01(\v2\x0f.tierq.v1.StartR\x05start\x12!\n" +
 	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
 	"\n" +
-	"_partition\";\n" +
+	"_partition\"_\n" +
 	"\x12ResetGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\x86\x01\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\x12\"\n" +
+	"\x04loss\x18\x02 \x01(\v2\x0e.tierq.v1.LossR\x04loss\"\x86\x01\n" +
 	"\x10MoveGroupRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x17\n" +
@@ -11353,11 +11514,12 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03all\x18\x04 \x01(\bR\x03all\x12!\n" +
 	"\foperation_id\x18\x05 \x01(\x04R\voperationIdB\f\n" +
 	"\n" +
-	"_partition\"e\n" +
+	"_partition\"\x89\x01\n" +
 	"\x12PurgeQueueResponse\x12\x16\n" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12\x1b\n" +
 	"\tpurged_to\x18\x02 \x01(\x04R\bpurgedTo\x12\x1a\n" +
-	"\brepeated\x18\x03 \x01(\bR\brepeated\"\x95\x01\n" +
+	"\brepeated\x18\x03 \x01(\bR\brepeated\x12\"\n" +
+	"\x04loss\x18\x04 \x01(\v2\x0e.tierq.v1.LossR\x04loss\"\x95\x01\n" +
 	"\x15ConfigureQueueRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x120\n" +
 	"\aoptions\x18\x02 \x01(\v2\x16.tierq.v1.QueueOptionsR\aoptions\x124\n" +
@@ -11368,17 +11530,19 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
 	"\x16ConfigureQueueResponse\x12%\n" +
-	"\x05queue\x18\x01 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\"`\n" +
+	"\x05queue\x18\x01 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\x12\"\n" +
+	"\x04loss\x18\x02 \x01(\v2\x0e.tierq.v1.LossR\x04loss\"`\n" +
 	"\x10GrowQueueRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x01(\rR\n" +
 	"partitions\x12\x16\n" +
-	"\x06cancel\x18\x03 \x01(\bR\x06cancel\":\n" +
+	"\x06cancel\x18\x03 \x01(\bR\x06cancel\"V\n" +
 	"\x11GrowQueueResponse\x12%\n" +
-	"\x05queue\x18\x01 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\"*\n" +
+	"\x05queue\x18\x01 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"*\n" +
 	"\x12ListGrowthsRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\"A\n" +
 	"\x13ListGrowthsResponse\x12*\n" +
@@ -11684,7 +11848,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -11707,115 +11871,116 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*LocateQueueResponse)(nil),        // 18: tierq.v1.LocateQueueResponse
 	(*DeleteQueueRequest)(nil),         // 19: tierq.v1.DeleteQueueRequest
 	(*DeleteQueueResponse)(nil),        // 20: tierq.v1.DeleteQueueResponse
-	(*Header)(nil),                     // 21: tierq.v1.Header
-	(*OutMessage)(nil),                 // 22: tierq.v1.OutMessage
-	(*PublishRequest)(nil),             // 23: tierq.v1.PublishRequest
-	(*PublishResult)(nil),              // 24: tierq.v1.PublishResult
-	(*PublishedPart)(nil),              // 25: tierq.v1.PublishedPart
-	(*PublishResponse)(nil),            // 26: tierq.v1.PublishResponse
-	(*GroupConfig)(nil),                // 27: tierq.v1.GroupConfig
-	(*Filter)(nil),                     // 28: tierq.v1.Filter
-	(*FilterClause)(nil),               // 29: tierq.v1.FilterClause
-	(*FilterTerm)(nil),                 // 30: tierq.v1.FilterTerm
-	(*Limits)(nil),                     // 31: tierq.v1.Limits
-	(*Rate)(nil),                       // 32: tierq.v1.Rate
-	(*Group)(nil),                      // 33: tierq.v1.Group
-	(*GroupAccount)(nil),               // 34: tierq.v1.GroupAccount
-	(*ParkedExport)(nil),               // 35: tierq.v1.ParkedExport
-	(*Start)(nil),                      // 36: tierq.v1.Start
-	(*CreateGroupRequest)(nil),         // 37: tierq.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),        // 38: tierq.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),          // 39: tierq.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),         // 40: tierq.v1.ListGroupsResponse
-	(*DeleteGroupRequest)(nil),         // 41: tierq.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),        // 42: tierq.v1.DeleteGroupResponse
-	(*ResetGroupRequest)(nil),          // 43: tierq.v1.ResetGroupRequest
-	(*ResetGroupResponse)(nil),         // 44: tierq.v1.ResetGroupResponse
-	(*MoveGroupRequest)(nil),           // 45: tierq.v1.MoveGroupRequest
-	(*MoveGroupResponse)(nil),          // 46: tierq.v1.MoveGroupResponse
-	(*ReceiveRequest)(nil),             // 47: tierq.v1.ReceiveRequest
-	(*Message)(nil),                    // 48: tierq.v1.Message
-	(*PartitionHome)(nil),              // 49: tierq.v1.PartitionHome
-	(*ReceiveResponse)(nil),            // 50: tierq.v1.ReceiveResponse
-	(*ClaimIdleRequest)(nil),           // 51: tierq.v1.ClaimIdleRequest
-	(*ClaimIdleResponse)(nil),          // 52: tierq.v1.ClaimIdleResponse
-	(*AckRequest)(nil),                 // 53: tierq.v1.AckRequest
-	(*NackRequest)(nil),                // 54: tierq.v1.NackRequest
-	(*ReleaseRequest)(nil),             // 55: tierq.v1.ReleaseRequest
-	(*RejectRequest)(nil),              // 56: tierq.v1.RejectRequest
-	(*ExtendRequest)(nil),              // 57: tierq.v1.ExtendRequest
-	(*SettleResult)(nil),               // 58: tierq.v1.SettleResult
-	(*SettleResponse)(nil),             // 59: tierq.v1.SettleResponse
-	(*PublishStreamResponse)(nil),      // 60: tierq.v1.PublishStreamResponse
-	(*ConsumeStart)(nil),               // 61: tierq.v1.ConsumeStart
-	(*ConsumeSettle)(nil),              // 62: tierq.v1.ConsumeSettle
-	(*ConsumeWindow)(nil),              // 63: tierq.v1.ConsumeWindow
-	(*ConsumeRequest)(nil),             // 64: tierq.v1.ConsumeRequest
-	(*ConsumeStarted)(nil),             // 65: tierq.v1.ConsumeStarted
-	(*ConsumeMessages)(nil),            // 66: tierq.v1.ConsumeMessages
-	(*ConsumeSettled)(nil),             // 67: tierq.v1.ConsumeSettled
-	(*ConsumeWindowed)(nil),            // 68: tierq.v1.ConsumeWindowed
-	(*ConsumeResponse)(nil),            // 69: tierq.v1.ConsumeResponse
-	(*DeadLetter)(nil),                 // 70: tierq.v1.DeadLetter
-	(*ListDeadLettersRequest)(nil),     // 71: tierq.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 72: tierq.v1.ListDeadLettersResponse
-	(*RedriveDeadLettersRequest)(nil),  // 73: tierq.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 74: tierq.v1.RedriveDeadLettersResponse
-	(*PurgeDeadLettersRequest)(nil),    // 75: tierq.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 76: tierq.v1.PurgeDeadLettersResponse
-	(*Host)(nil),                       // 77: tierq.v1.Host
-	(*PeerRelay)(nil),                  // 78: tierq.v1.PeerRelay
-	(*FleetStatusRequest)(nil),         // 79: tierq.v1.FleetStatusRequest
-	(*FleetStatusResponse)(nil),        // 80: tierq.v1.FleetStatusResponse
-	(*OpenFiles)(nil),                  // 81: tierq.v1.OpenFiles
-	(*ShardDigestRequest)(nil),         // 82: tierq.v1.ShardDigestRequest
-	(*ReplicaDigest)(nil),              // 83: tierq.v1.ReplicaDigest
-	(*ShardDigestResponse)(nil),        // 84: tierq.v1.ShardDigestResponse
-	(*BenchProposeRequest)(nil),        // 85: tierq.v1.BenchProposeRequest
-	(*BenchProposeResponse)(nil),       // 86: tierq.v1.BenchProposeResponse
-	(*PurgeQueueRequest)(nil),          // 87: tierq.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 88: tierq.v1.PurgeQueueResponse
-	(*ConfigureQueueRequest)(nil),      // 89: tierq.v1.ConfigureQueueRequest
-	(*QueueLabels)(nil),                // 90: tierq.v1.QueueLabels
-	(*ConfigureQueueResponse)(nil),     // 91: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 92: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 93: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 94: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 95: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 96: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 97: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 98: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 99: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 100: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 101: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 102: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 103: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 104: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 105: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 106: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 107: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 108: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 109: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 110: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 111: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 112: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 113: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 114: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 115: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 116: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 117: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 118: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 119: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 120: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 121: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 122: tierq.v1.BrowseResponse
-	(*FilterCount)(nil),                // 123: tierq.v1.FilterCount
-	(*LookupPublishRequest)(nil),       // 124: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 125: tierq.v1.LookupPublishResponse
-	nil,                                // 126: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 127: tierq.v1.Queue.LabelsEntry
-	nil,                                // 128: tierq.v1.GroupAccount.ByPriorityEntry
-	nil,                                // 129: tierq.v1.QueueLabels.LabelsEntry
+	(*Loss)(nil),                       // 21: tierq.v1.Loss
+	(*Header)(nil),                     // 22: tierq.v1.Header
+	(*OutMessage)(nil),                 // 23: tierq.v1.OutMessage
+	(*PublishRequest)(nil),             // 24: tierq.v1.PublishRequest
+	(*PublishResult)(nil),              // 25: tierq.v1.PublishResult
+	(*PublishedPart)(nil),              // 26: tierq.v1.PublishedPart
+	(*PublishResponse)(nil),            // 27: tierq.v1.PublishResponse
+	(*GroupConfig)(nil),                // 28: tierq.v1.GroupConfig
+	(*Filter)(nil),                     // 29: tierq.v1.Filter
+	(*FilterClause)(nil),               // 30: tierq.v1.FilterClause
+	(*FilterTerm)(nil),                 // 31: tierq.v1.FilterTerm
+	(*Limits)(nil),                     // 32: tierq.v1.Limits
+	(*Rate)(nil),                       // 33: tierq.v1.Rate
+	(*Group)(nil),                      // 34: tierq.v1.Group
+	(*GroupAccount)(nil),               // 35: tierq.v1.GroupAccount
+	(*ParkedExport)(nil),               // 36: tierq.v1.ParkedExport
+	(*Start)(nil),                      // 37: tierq.v1.Start
+	(*CreateGroupRequest)(nil),         // 38: tierq.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),        // 39: tierq.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),          // 40: tierq.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),         // 41: tierq.v1.ListGroupsResponse
+	(*DeleteGroupRequest)(nil),         // 42: tierq.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),        // 43: tierq.v1.DeleteGroupResponse
+	(*ResetGroupRequest)(nil),          // 44: tierq.v1.ResetGroupRequest
+	(*ResetGroupResponse)(nil),         // 45: tierq.v1.ResetGroupResponse
+	(*MoveGroupRequest)(nil),           // 46: tierq.v1.MoveGroupRequest
+	(*MoveGroupResponse)(nil),          // 47: tierq.v1.MoveGroupResponse
+	(*ReceiveRequest)(nil),             // 48: tierq.v1.ReceiveRequest
+	(*Message)(nil),                    // 49: tierq.v1.Message
+	(*PartitionHome)(nil),              // 50: tierq.v1.PartitionHome
+	(*ReceiveResponse)(nil),            // 51: tierq.v1.ReceiveResponse
+	(*ClaimIdleRequest)(nil),           // 52: tierq.v1.ClaimIdleRequest
+	(*ClaimIdleResponse)(nil),          // 53: tierq.v1.ClaimIdleResponse
+	(*AckRequest)(nil),                 // 54: tierq.v1.AckRequest
+	(*NackRequest)(nil),                // 55: tierq.v1.NackRequest
+	(*ReleaseRequest)(nil),             // 56: tierq.v1.ReleaseRequest
+	(*RejectRequest)(nil),              // 57: tierq.v1.RejectRequest
+	(*ExtendRequest)(nil),              // 58: tierq.v1.ExtendRequest
+	(*SettleResult)(nil),               // 59: tierq.v1.SettleResult
+	(*SettleResponse)(nil),             // 60: tierq.v1.SettleResponse
+	(*PublishStreamResponse)(nil),      // 61: tierq.v1.PublishStreamResponse
+	(*ConsumeStart)(nil),               // 62: tierq.v1.ConsumeStart
+	(*ConsumeSettle)(nil),              // 63: tierq.v1.ConsumeSettle
+	(*ConsumeWindow)(nil),              // 64: tierq.v1.ConsumeWindow
+	(*ConsumeRequest)(nil),             // 65: tierq.v1.ConsumeRequest
+	(*ConsumeStarted)(nil),             // 66: tierq.v1.ConsumeStarted
+	(*ConsumeMessages)(nil),            // 67: tierq.v1.ConsumeMessages
+	(*ConsumeSettled)(nil),             // 68: tierq.v1.ConsumeSettled
+	(*ConsumeWindowed)(nil),            // 69: tierq.v1.ConsumeWindowed
+	(*ConsumeResponse)(nil),            // 70: tierq.v1.ConsumeResponse
+	(*DeadLetter)(nil),                 // 71: tierq.v1.DeadLetter
+	(*ListDeadLettersRequest)(nil),     // 72: tierq.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 73: tierq.v1.ListDeadLettersResponse
+	(*RedriveDeadLettersRequest)(nil),  // 74: tierq.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 75: tierq.v1.RedriveDeadLettersResponse
+	(*PurgeDeadLettersRequest)(nil),    // 76: tierq.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 77: tierq.v1.PurgeDeadLettersResponse
+	(*Host)(nil),                       // 78: tierq.v1.Host
+	(*PeerRelay)(nil),                  // 79: tierq.v1.PeerRelay
+	(*FleetStatusRequest)(nil),         // 80: tierq.v1.FleetStatusRequest
+	(*FleetStatusResponse)(nil),        // 81: tierq.v1.FleetStatusResponse
+	(*OpenFiles)(nil),                  // 82: tierq.v1.OpenFiles
+	(*ShardDigestRequest)(nil),         // 83: tierq.v1.ShardDigestRequest
+	(*ReplicaDigest)(nil),              // 84: tierq.v1.ReplicaDigest
+	(*ShardDigestResponse)(nil),        // 85: tierq.v1.ShardDigestResponse
+	(*BenchProposeRequest)(nil),        // 86: tierq.v1.BenchProposeRequest
+	(*BenchProposeResponse)(nil),       // 87: tierq.v1.BenchProposeResponse
+	(*PurgeQueueRequest)(nil),          // 88: tierq.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 89: tierq.v1.PurgeQueueResponse
+	(*ConfigureQueueRequest)(nil),      // 90: tierq.v1.ConfigureQueueRequest
+	(*QueueLabels)(nil),                // 91: tierq.v1.QueueLabels
+	(*ConfigureQueueResponse)(nil),     // 92: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 93: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 94: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 95: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 96: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 97: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 98: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 99: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 100: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 101: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 102: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 103: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 104: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 105: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 106: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 107: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 108: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 109: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 110: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 111: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 112: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 113: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 114: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 115: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 116: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 117: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 118: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 119: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 120: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 121: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 122: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 123: tierq.v1.BrowseResponse
+	(*FilterCount)(nil),                // 124: tierq.v1.FilterCount
+	(*LookupPublishRequest)(nil),       // 125: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 126: tierq.v1.LookupPublishResponse
+	nil,                                // 127: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 128: tierq.v1.Queue.LabelsEntry
+	nil,                                // 129: tierq.v1.GroupAccount.ByPriorityEntry
+	nil,                                // 130: tierq.v1.QueueLabels.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -11824,178 +11989,184 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	126, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	127, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
 	12,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
 	11,  // 9: tierq.v1.Partition.schedule_warnings:type_name -> tierq.v1.ScheduleWarning
 	6,   // 10: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
 	10,  // 11: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
-	33,  // 12: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	127, // 13: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	34,  // 12: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
+	128, // 13: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
 	12,  // 14: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
 	12,  // 15: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
 	1,   // 16: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
 	10,  // 17: tierq.v1.LocateQueueResponse.partitions:type_name -> tierq.v1.Partition
-	21,  // 18: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
-	22,  // 19: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
-	0,   // 20: tierq.v1.PublishResult.effect:type_name -> tierq.v1.Effect
-	24,  // 21: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
-	25,  // 22: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
-	31,  // 23: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
-	28,  // 24: tierq.v1.GroupConfig.filter:type_name -> tierq.v1.Filter
-	29,  // 25: tierq.v1.Filter.clauses:type_name -> tierq.v1.FilterClause
-	30,  // 26: tierq.v1.FilterClause.terms:type_name -> tierq.v1.FilterTerm
-	32,  // 27: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
-	32,  // 28: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
-	27,  // 29: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
-	33,  // 30: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	35,  // 31: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	34,  // 32: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
-	128, // 33: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
-	27,  // 34: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	36,  // 35: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	33,  // 36: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	33,  // 37: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	36,  // 38: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	33,  // 39: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	33,  // 40: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	21,  // 41: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	48,  // 42: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	49,  // 43: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	5,   // 44: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
-	48,  // 45: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 46: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	58,  // 47: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	26,  // 48: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 49: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	61,  // 50: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	62,  // 51: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	63,  // 52: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	48,  // 53: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	58,  // 54: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	65,  // 55: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	66,  // 56: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	67,  // 57: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	68,  // 58: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	21,  // 59: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	70,  // 60: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	78,  // 61: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
-	77,  // 62: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	81,  // 63: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	83,  // 64: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 65: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	90,  // 66: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	129, // 67: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	12,  // 68: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	12,  // 69: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	96,  // 70: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	12,  // 71: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	12,  // 72: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	27,  // 73: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	33,  // 74: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	33,  // 75: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	33,  // 76: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	108, // 77: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	109, // 78: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	112, // 79: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	34,  // 80: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	21,  // 81: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	113, // 82: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	114, // 83: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	113, // 84: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	28,  // 85: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
-	21,  // 86: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	121, // 87: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	123, // 88: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
-	7,   // 89: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	13,  // 90: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	15,  // 91: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	19,  // 92: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	17,  // 93: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	23,  // 94: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	37,  // 95: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	39,  // 96: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	41,  // 97: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	43,  // 98: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	45,  // 99: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	47,  // 100: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	53,  // 101: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	54,  // 102: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	55,  // 103: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	56,  // 104: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	57,  // 105: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	51,  // 106: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	71,  // 107: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	73,  // 108: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	75,  // 109: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	23,  // 110: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	64,  // 111: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	79,  // 112: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	82,  // 113: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	85,  // 114: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	87,  // 115: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	89,  // 116: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	92,  // 117: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	94,  // 118: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	97,  // 119: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	99,  // 120: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	101, // 121: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	103, // 122: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	105, // 123: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	107, // 124: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	111, // 125: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	115, // 126: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	117, // 127: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	118, // 128: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	120, // 129: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	124, // 130: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 131: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	14,  // 132: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	16,  // 133: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	20,  // 134: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	18,  // 135: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	26,  // 136: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	38,  // 137: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	40,  // 138: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	42,  // 139: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	44,  // 140: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	46,  // 141: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	50,  // 142: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	59,  // 143: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	59,  // 144: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	59,  // 145: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	59,  // 146: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	59,  // 147: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	52,  // 148: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	72,  // 149: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	74,  // 150: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	76,  // 151: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	60,  // 152: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	69,  // 153: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	80,  // 154: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	84,  // 155: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	86,  // 156: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	88,  // 157: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	91,  // 158: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	93,  // 159: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	95,  // 160: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	98,  // 161: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	100, // 162: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	102, // 163: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	104, // 164: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	106, // 165: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	110, // 166: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	112, // 167: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	116, // 168: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	119, // 169: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	119, // 170: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	122, // 171: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	125, // 172: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	131, // [131:173] is the sub-list for method output_type
-	89,  // [89:131] is the sub-list for method input_type
-	89,  // [89:89] is the sub-list for extension type_name
-	89,  // [89:89] is the sub-list for extension extendee
-	0,   // [0:89] is the sub-list for field type_name
+	21,  // 18: tierq.v1.DeleteQueueResponse.loss:type_name -> tierq.v1.Loss
+	22,  // 19: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
+	23,  // 20: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
+	0,   // 21: tierq.v1.PublishResult.effect:type_name -> tierq.v1.Effect
+	25,  // 22: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
+	26,  // 23: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
+	32,  // 24: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
+	29,  // 25: tierq.v1.GroupConfig.filter:type_name -> tierq.v1.Filter
+	30,  // 26: tierq.v1.Filter.clauses:type_name -> tierq.v1.FilterClause
+	31,  // 27: tierq.v1.FilterClause.terms:type_name -> tierq.v1.FilterTerm
+	33,  // 28: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
+	33,  // 29: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
+	28,  // 30: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
+	34,  // 31: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
+	36,  // 32: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	35,  // 33: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
+	129, // 34: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
+	28,  // 35: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	37,  // 36: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	34,  // 37: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	21,  // 38: tierq.v1.CreateGroupResponse.loss:type_name -> tierq.v1.Loss
+	34,  // 39: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	21,  // 40: tierq.v1.DeleteGroupResponse.loss:type_name -> tierq.v1.Loss
+	37,  // 41: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	34,  // 42: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	21,  // 43: tierq.v1.ResetGroupResponse.loss:type_name -> tierq.v1.Loss
+	34,  // 44: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	22,  // 45: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	49,  // 46: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	50,  // 47: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	5,   // 48: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
+	49,  // 49: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 50: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	59,  // 51: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	27,  // 52: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 53: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	62,  // 54: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	63,  // 55: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	64,  // 56: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	49,  // 57: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	59,  // 58: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	66,  // 59: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	67,  // 60: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	68,  // 61: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	69,  // 62: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	22,  // 63: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	71,  // 64: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	79,  // 65: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
+	78,  // 66: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	82,  // 67: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	84,  // 68: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	21,  // 69: tierq.v1.PurgeQueueResponse.loss:type_name -> tierq.v1.Loss
+	6,   // 70: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	91,  // 71: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	130, // 72: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	12,  // 73: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	21,  // 74: tierq.v1.ConfigureQueueResponse.loss:type_name -> tierq.v1.Loss
+	12,  // 75: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	97,  // 76: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	12,  // 77: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	12,  // 78: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	28,  // 79: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	34,  // 80: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	34,  // 81: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	34,  // 82: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	109, // 83: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	110, // 84: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	113, // 85: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	35,  // 86: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	22,  // 87: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	114, // 88: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	115, // 89: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	114, // 90: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	29,  // 91: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
+	22,  // 92: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	122, // 93: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	124, // 94: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
+	7,   // 95: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	13,  // 96: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	15,  // 97: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	19,  // 98: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	17,  // 99: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	24,  // 100: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	38,  // 101: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	40,  // 102: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	42,  // 103: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	44,  // 104: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	46,  // 105: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	48,  // 106: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	54,  // 107: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	55,  // 108: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	56,  // 109: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	57,  // 110: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	58,  // 111: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	52,  // 112: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	72,  // 113: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	74,  // 114: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	76,  // 115: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	24,  // 116: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	65,  // 117: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	80,  // 118: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	83,  // 119: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	86,  // 120: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	88,  // 121: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	90,  // 122: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	93,  // 123: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	95,  // 124: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	98,  // 125: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	100, // 126: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	102, // 127: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	104, // 128: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	106, // 129: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	108, // 130: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	112, // 131: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	116, // 132: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	118, // 133: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	119, // 134: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	121, // 135: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	125, // 136: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 137: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	14,  // 138: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	16,  // 139: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	20,  // 140: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	18,  // 141: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	27,  // 142: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	39,  // 143: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	41,  // 144: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	43,  // 145: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	45,  // 146: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	47,  // 147: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	51,  // 148: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	60,  // 149: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	60,  // 150: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	60,  // 151: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	60,  // 152: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	60,  // 153: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	53,  // 154: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	73,  // 155: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	75,  // 156: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	77,  // 157: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	61,  // 158: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	70,  // 159: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	81,  // 160: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	85,  // 161: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	87,  // 162: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	89,  // 163: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	92,  // 164: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	94,  // 165: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	96,  // 166: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	99,  // 167: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	101, // 168: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	103, // 169: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	105, // 170: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	107, // 171: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	111, // 172: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	113, // 173: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	117, // 174: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	120, // 175: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	120, // 176: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	123, // 177: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	126, // 178: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	137, // [137:179] is the sub-list for method output_type
+	95,  // [95:137] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -12004,59 +12175,59 @@ func file_tierq_v1_tierq_proto_init() {
 		return
 	}
 	file_tierq_v1_tierq_proto_msgTypes[10].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[18].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[32].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[34].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[36].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[38].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[40].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[42].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[46].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[48].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[19].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[33].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[35].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[37].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[39].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[41].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[43].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[47].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[49].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[50].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[51].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[52].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[55].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[53].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[56].OneofWrappers = []any{
 		(*PublishStreamResponse_Published)(nil),
 		(*PublishStreamResponse_Refused)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[56].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[57].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[59].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[58].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[60].OneofWrappers = []any{
 		(*ConsumeRequest_Start)(nil),
 		(*ConsumeRequest_Settle)(nil),
 		(*ConsumeRequest_Drain)(nil),
 		(*ConsumeRequest_Window)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[64].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[65].OneofWrappers = []any{
 		(*ConsumeResponse_Started)(nil),
 		(*ConsumeResponse_Messages)(nil),
 		(*ConsumeResponse_Settled)(nil),
 		(*ConsumeResponse_Windowed)(nil),
 		(*ConsumeResponse_Partitions)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[66].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[68].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[70].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[82].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[96].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[98].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[100].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[102].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[106].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[110].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[112].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[67].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[69].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[71].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[83].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[97].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[99].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[101].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[103].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[107].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[111].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[113].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[115].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[119].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[114].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[116].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[120].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   125,
+			NumMessages:   126,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

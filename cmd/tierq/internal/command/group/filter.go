@@ -9,22 +9,32 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/cmd/tierq/internal/view"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/definitions"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
 func dryRunFlag(c *cobra.Command, dryRun *bool) {
-	c.Flags().BoolVar(dryRun, "dry-run", false, "show which stored messages --filter matches, and change nothing")
+	c.Flags().BoolVar(dryRun, "dry-run", false,
+		"show which stored messages --filter matches, and any warnings, and change nothing")
 }
 
 // dryRunExamples is how many of the matching messages a dry run shows.
 const dryRunExamples = 5
 
 // tryFilter implements --dry-run of `group create` and `group configure`. It counts the stored messages that the filter
-// matches, and shows the first few.
-func tryFilter(ctx context.Context, a *cli.App, queue string, filter *tierqv1.Filter) error {
+// matches, and shows the first few. It also prints the warnings of the change, if that is not nil.
+func tryFilter(ctx context.Context, a *cli.App, queue string, filter *tierqv1.Filter,
+	change *tierqv1.PreviewRequest) error {
 	if filter.IsEmpty() {
 		return cli.Usagef("--dry-run needs a --filter, such as --filter 'type=order.*'")
+	}
+	var preview *tierqv1.PreviewResponse
+	if change != nil {
+		var err error
+		if preview, err = a.Warn(ctx, change, definitions.FirstGroupSkips); err != nil {
+			return err
+		}
 	}
 	return a.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		var stored, matched uint64
@@ -53,7 +63,7 @@ func tryFilter(ctx context.Context, a *cli.App, queue string, filter *tierqv1.Fi
 			}
 			defer a.Note("all matches: " + advice.In(a.Tenant, "tierq browse %s %s", queue, flags))
 		}
-		return printWithExamples(a, t, examples)
+		return printWithExamples(a, t.AddPreview(preview), examples)
 	})
 }
 

@@ -29,11 +29,12 @@ func splitFlag(c *cobra.Command, split *bool) {
 
 func groupCreate(a *cli.App) *cobra.Command {
 	var (
-		policy option.GroupFlags
-		cfg    tierqv1.GroupConfig
-		start  string
-		home   uint64
-		dryRun bool
+		policy  option.GroupFlags
+		cfg     tierqv1.GroupConfig
+		start   string
+		home    uint64
+		dryRun  bool
+		consent cli.Consent
 	)
 	c := &cobra.Command{
 		Use:   "create QUEUE GROUP",
@@ -53,15 +54,31 @@ func groupCreate(a *cli.App) *cobra.Command {
 			if err := policy.Check(); err != nil {
 				return err
 			}
-			if policy.Apply(&cfg); dryRun {
-				return tryFilter(cmd.Context(), a, args[0], cfg.Filter)
+			policy.Apply(&cfg)
+			perKey := definitions.LimitsKeys(cfg.Limits)
+			req := &tierqv1.PreviewRequest{Queue: args[0], Change: &tierqv1.PreviewRequest_CreateGroup{
+				CreateGroup: &tierqv1.GroupPreview{Name: args[1], Start: s, PerKeyLimits: perKey},
+			}}
+			var preview *tierqv1.PreviewResponse
+			if s.GetAt() == "earliest" && !perKey {
+				req = nil
+			}
+			switch {
+			case dryRun && req != nil && cfg.Filter.IsEmpty():
+				return a.DryRun(cmd.Context(), req)
+			case dryRun:
+				return tryFilter(cmd.Context(), a, args[0], cfg.Filter, req)
+			case req != nil:
+				if preview, err = consent.AskBefore(cmd.Context(), a, req, definitions.FirstGroupSkips, ""); err != nil {
+					return err
+				}
 			}
 			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: args[0], Name: args[1], Config: &cfg, Start: s, HomeHost: home})
 				if err != nil {
 					return err
 				}
-				return a.PrintOne(view.GroupTable([]*tierqv1.Group{g}))
+				return a.PrintOne(view.GroupTable([]*tierqv1.Group{g}).AddPreview(preview))
 			})
 		},
 	}
@@ -71,6 +88,7 @@ func groupCreate(a *cli.App) *cobra.Command {
 		"host that delivers the group's messages, called its home (default: the fleet chooses)")
 	policy.Register(c)
 	dryRunFlag(c, &dryRun)
+	consent.Register(c)
 	return c
 }
 
@@ -130,10 +148,15 @@ func groupMove(a *cli.App) *cobra.Command {
 func groupReset(a *cli.App) *cobra.Command {
 	var start string
 	var in cli.PartitionFlag
+	var dryRun bool
+	var consent cli.Consent
 	c := &cobra.Command{
 		Use:   "reset QUEUE GROUP --start WHERE",
 		Short: "reset a group's position (offset), to replay or skip messages",
-		Args:  cli.GroupArgs,
+		Long: "Reset a group's position (offset), to replay or skip messages. The group loses its unfinished messages\n" +
+			"and dead letters before the new position. The command warns with their number, and asks first on a\n" +
+			"terminal.",
+		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if start == "" {
 				return cli.Usagef("give --start: earliest, latest, address:N or time:TIME")
@@ -142,32 +165,60 @@ func groupReset(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			req := &tierqv1.PreviewRequest{Queue: args[0], Partition: in.Number}
+			req.Change = &tierqv1.PreviewRequest_ResetGroup{ResetGroup: &tierqv1.GroupPreview{Name: args[1], Start: s}}
+			if dryRun {
+				return a.DryRun(cmd.Context(), req)
+			}
+			preview := &tierqv1.PreviewResponse{Loss: &tierqv1.Loss{}}
+			if s.GetAt() != "earliest" {
+				preview, err = consent.AskBefore(cmd.Context(), a, req, "the group skips %s",
+					"the group skips its unfinished messages and dead letters before the new position")
+				if err != nil {
+					return err
+				}
+			}
 			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := c.ResetGroup(ctx, args[0], args[1], s, in.List()...)
 				if err != nil {
 					return err
 				}
-				return a.PrintOne(view.GroupTable([]*tierqv1.Group{g}))
+				return a.PrintOne(view.GroupTable([]*tierqv1.Group{g}).AddPreview(preview))
 			})
 		},
 	}
 	c.Flags().StringVar(&start, "start", "", "start position: earliest, latest, address:N (an offset) or time:TIME")
 	in.Register(c, "all; required with address:N if the queue has several partitions")
+	cli.DryRunFlag(c, &dryRun)
+	consent.Register(c)
 	return c
 }
 
 func groupDelete(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	c := &cobra.Command{
 		Use:   "delete QUEUE GROUP",
 		Short: "delete a group and its progress; the command does not purge the queue",
 		Args:  cli.GroupArgs,
-		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.DeleteGroup(ctx, args[0], args[1]); err != nil {
-				return err
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return a.DryRun(cmd.Context(), &tierqv1.PreviewRequest{
+					Queue:  args[0],
+					Change: &tierqv1.PreviewRequest_DeleteGroup{DeleteGroup: &tierqv1.GroupPreview{Name: args[1]}},
+				})
 			}
-			t := cli.NewTable("GROUP", "RESULT")
-			t.AddRow(args[1], "deleted")
-			return a.PrintOne(t)
-		}),
+			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				loss, err := c.DeleteGroupCounted(ctx, args[0], args[1])
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("GROUP", "RESULT")
+				t.AddRow(args[1], "deleted")
+				return a.PrintDeleted(t, loss, "the deleted group had %s")
+			})
+		},
 	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false,
+		"count the group's unfinished messages and dead letters, and change nothing")
+	return c
 }

@@ -192,6 +192,7 @@ func groupLag(a *cli.App) *cobra.Command {
 func groupConfigure(a *cli.App) *cobra.Command {
 	var policy option.GroupFlags
 	var dryRun bool
+	var consent cli.Consent
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
 		Short: "change a group's options, or show them if no flag is given",
@@ -205,8 +206,23 @@ func groupConfigure(a *cli.App) *cobra.Command {
 			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.Check()); err != nil {
 				return err
 			}
-			if dryRun {
-				return tryFilter(cmd.Context(), a, args[0], policy.Values.Filter)
+			var req *tierqv1.PreviewRequest
+			if definitions.LimitsKeys(policy.Values.Limits) {
+				req = &tierqv1.PreviewRequest{Queue: args[0], Change: &tierqv1.PreviewRequest_ConfigureGroup{
+					ConfigureGroup: &tierqv1.GroupPreview{Name: args[1], PerKeyLimits: true},
+				}}
+			}
+			var preview *tierqv1.PreviewResponse
+			switch {
+			case dryRun && req != nil && policy.Values.Filter.IsEmpty():
+				return a.DryRun(cmd.Context(), req)
+			case dryRun:
+				return tryFilter(cmd.Context(), a, args[0], policy.Values.Filter, req)
+			case req != nil:
+				var err error
+				if preview, err = consent.AskBefore(cmd.Context(), a, req, "%s", ""); err != nil {
+					return err
+				}
 			}
 			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := findGroup(ctx, c, args[0], args[1])
@@ -238,12 +254,13 @@ func groupConfigure(a *cli.App) *cobra.Command {
 							definitions.Find(d.Option).Flag(), definitions.Find(d.Overrides).Flag()))
 					}
 				}
-				return a.PrintVertical(groupOptions(g))
+				return a.PrintVertical(groupOptions(g).AddPreview(preview))
 			})
 		},
 	}
 	policy.Register(c)
 	dryRunFlag(c, &dryRun)
+	consent.Register(c)
 	c.Flags().String("start", "", "refused here: use tierq group reset")
 	c.Flags().Uint64("home", 0, "refused here: use tierq group move")
 	return c

@@ -101,6 +101,7 @@ const dueUsage = "refuse unless the message is still due at this `TIME`, as prin
 func delayedCancel(a *cli.App) *cobra.Command {
 	var due string
 	var in cli.PartitionFlag
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "cancel QUEUE ADDRESS",
 		Short: "delete a delayed message that is not due yet",
@@ -108,6 +109,13 @@ func delayedCancel(a *cli.App) *cobra.Command {
 			address, expected, err := delayedArgs(args, due)
 			if err != nil {
 				return err
+			}
+			if dryRun {
+				return a.DryRun(cmd.Context(), &tierqv1.PreviewRequest{
+					Queue: args[0], Partition: in.Number, Change: &tierqv1.PreviewRequest_CancelDelayed{
+						CancelDelayed: &tierqv1.DelayedPreview{Address: address, ExpectedVisibleUnixMs: expected},
+					},
+				})
 			}
 			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.CancelDelayed(ctx, &tierqv1.CancelDelayedRequest{Queue: args[0], Partition: in.Number,
@@ -122,6 +130,7 @@ func delayedCancel(a *cli.App) *cobra.Command {
 	}
 	c.Flags().StringVar(&due, "due", "", dueUsage)
 	in.Register(c, cli.OnlyPartition)
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check that the message can be cancelled, and change nothing")
 	return c
 }
 

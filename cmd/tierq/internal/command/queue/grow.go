@@ -16,8 +16,9 @@ import (
 
 func queueGrow(a *cli.App) *cobra.Command {
 	var (
-		partitions     uint32
-		cancel, noWait bool
+		partitions             uint32
+		cancel, noWait, dryRun bool
+		consent                cli.Consent
 	)
 	c := &cobra.Command{
 		Use:   "grow QUEUE",
@@ -27,7 +28,9 @@ func queueGrow(a *cli.App) *cobra.Command {
 			"The operation continues if this command ends or a host fails; run the command again to wait for it.\n" +
 			"--cancel removes the new partitions if they are not open yet.\n\n" +
 			"A dedup id may map to another partition afterwards, so a publish that is repeated across the change\n" +
-			"can be stored twice.",
+			"can be stored twice.\n\n" +
+			"Most keys move to another partition, and leave their spent rate and their holds behind. If a group has\n" +
+			"per-key limits or holds, the command warns of that, and asks first on a terminal.",
 		Args: cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cancel == cmd.Flags().Changed("partitions") {
@@ -35,6 +38,23 @@ func queueGrow(a *cli.App) *cobra.Command {
 			}
 			if !cancel && partitions == 0 {
 				return cli.Usagef("--partitions must be at least 1")
+			}
+			req := &tierqv1.PreviewRequest{
+				Queue: args[0], Change: &tierqv1.PreviewRequest_GrowQueue{GrowQueue: partitions},
+			}
+			var preview *tierqv1.PreviewResponse
+			switch {
+			case cancel && dryRun:
+				return cli.Usagef("--dry-run is for --partitions: --cancel affects no message")
+			case dryRun:
+				return a.DryRun(cmd.Context(), req)
+			case !cancel:
+				var err error
+				preview, err = consent.AskBefore(cmd.Context(), a, req, "%s",
+					"keys that move to another partition leave their per-key limits and holds behind")
+				if err != nil {
+					return err
+				}
 			}
 			return a.WithClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
 				var q *tierqv1.Queue
@@ -47,13 +67,15 @@ func queueGrow(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.PrintOne(grownTable(q))
+				return a.PrintOne(grownTable(q).AddPreview(&tierqv1.PreviewResponse{Warnings: preview.GetWarnings()}))
 			})
 		},
 	}
 	c.Flags().Uint32Var(&partitions, "partitions", 0, "new total number of partitions, at most 64")
 	c.Flags().BoolVar(&cancel, "cancel", false, "remove the new partitions that are not open yet")
 	c.Flags().BoolVar(&noWait, "no-wait", false, "start the operation, and do not wait for it to finish")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the warnings about per-key limits and holds, and change nothing")
+	consent.Register(c)
 	return c
 }
 

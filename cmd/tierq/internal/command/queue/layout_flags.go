@@ -20,6 +20,8 @@ type layoutFlags struct {
 	partitions, replicas, witnesses uint32
 	ordering                        string
 	all, dryRun, cancel, noWait     bool
+	// otherFlag is a given flag that is not about the layout, or "".
+	otherFlag string
 }
 
 func (l *layoutFlags) add(c *cobra.Command) {
@@ -33,7 +35,7 @@ func (l *layoutFlags) add(c *cobra.Command) {
 	f.BoolVar(&l.all, "all", false,
 		"instead of QUEUE: change the layout of all queues of all tenants, and the default for new queues")
 	f.BoolVar(&l.dryRun, "dry-run", false,
-		"show what a layout change would move and how much disk space it needs, and change nothing")
+		"count the messages that new options would delete, or show what a layout change would move; change nothing")
 	f.BoolVar(&l.cancel, "cancel", false, "undo an unfinished layout change")
 	f.BoolVar(&l.noWait, "no-wait", false, "start the layout change, and do not wait for it to finish")
 }
@@ -47,7 +49,7 @@ func (l *layoutFlags) concernLayout() bool {
 
 // checkArgs is the cobra Args function of `tierq queue configure`. It requires either a queue or --all, and refuses
 // flags that cannot be combined.
-func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
+func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) error {
 	switch {
 	case l.cancel && (l.given("replicas") || l.given("witnesses")):
 		return cli.Usagef("--cancel returns to the former layout: leave --replicas and --witnesses out")
@@ -58,18 +60,22 @@ func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	}
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 		switch f.Name {
-		case "replicas", "witnesses", "all", "dry-run", "cancel", "no-wait":
+		case "replicas", "witnesses", "all", "dry-run", "cancel", "no-wait", "yes":
 		default:
-			if f.Changed && (l.all || l.dryRun) {
-				err = cli.Usagef("--all and --dry-run are for the layout only: give --%s in a command of its own",
-					f.Name)
+			if f.Changed {
+				l.otherFlag = f.Name
 			}
 		}
 	})
-	if err != nil || l.all {
-		return err
-	}
-	if len(args) == 0 {
+	switch {
+	case l.otherFlag != "" && l.all:
+		return cli.Usagef("--all is for the layout only: give --%s in a command of its own", l.otherFlag)
+	case l.otherFlag != "" && l.dryRun && (l.cancel || l.given("replicas") || l.given("witnesses")):
+		return cli.Usagef("--dry-run is for either the layout or the options: give --%s in a command of its own",
+			l.otherFlag)
+	case l.all:
+		return nil
+	case len(args) == 0:
 		return cmdline.WrongArguments(c, "missing QUEUE, or --all")
 	}
 	return cli.QueueArgs(c, args)

@@ -248,21 +248,29 @@ func printQueue(a *cli.App, q *tierqv1.Queue, g *tierqv1.Growth) error {
 }
 
 func queueDelete(a *cli.App) *cobra.Command {
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
 		Args:  cli.QueueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return a.DryRun(cmd.Context(), &tierqv1.PreviewRequest{
+					Queue: args[0], Change: &tierqv1.PreviewRequest_DeleteQueue{DeleteQueue: true},
+				})
+			}
 			return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := c.DeleteQueue(ctx, args[0]); err != nil {
+				loss, err := c.DeleteQueueCounted(ctx, args[0])
+				if err != nil {
 					return err
 				}
 				t := cli.NewTable("QUEUE", "RESULT")
 				t.AddRow(args[0], "deleted")
-				return a.PrintOne(t)
+				return a.PrintDeleted(t, loss, "deleted %s")
 			})
 		},
 	}
+	cli.DryRunFlag(c, &dryRun)
 	return c
 }
 
