@@ -285,6 +285,7 @@ func (n *Node) serve(ls Listeners) {
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
 		n.raft.Peers().Handle(peerv1connect.NewLimitServiceHandler(n.member.LimitService()))
+		n.raft.Peers().Handle(peerv1connect.NewAppliedServiceHandler(n.member.AppliedService()))
 		n.stops.Mount()
 		n.expectBackups()
 		n.probes.collector.Add("quotas", n.quotas)

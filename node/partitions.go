@@ -25,6 +25,7 @@ func (n *Node) openPartition(shard uint64, replica queue.ReplicaID, r queue.Read
 		Quotas: n.quotas, Targets: exports{n, shard}, LeaderFor: n.leaders.LeaderFor,
 		ManyShards: n.cfg.Profile == ProfileManyShards, Metrics: n.metrics.partitions, Logger: n.log,
 		Beat: n.beat, Pace: n.pace, Stops: n.stops.Stops, Siblings: n.member.Siblings(shard),
+		Replicas: n.member.Replicas(shard),
 	})
 	if err != nil {
 		n.log.Error("replica is not served", zap.Uint64("shard", shard), zap.Error(err))

@@ -179,7 +179,9 @@ func (n *Node) setOptions(ctx context.Context, q catalog.Queue, o queue.QueueOpt
 	if err != nil {
 		return api.QueueInfo{}, err
 	}
-	n.member.AwaitOptions(ctx, res.Queue)
+	if err := n.member.AwaitOptionsEverywhere(ctx, res.Queue); err != nil {
+		return api.QueueInfo{}, err
+	}
 	return n.member.QueueInfo(res.Queue), nil
 }
 

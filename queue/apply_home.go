@@ -25,6 +25,7 @@ func (t *tx) homeCommand(c *Home, r *Result) {
 		t.markEpoch(g)
 	}
 	g.epoch++
+	t.event.Replaced = !c.Released
 	t.event.Groups = append(t.event.Groups, g.id)
 	r.describe(g)
 }

@@ -228,4 +228,6 @@ type Applied struct {
 	Schedules bool
 	// Rescheduled says that a delayed message was cancelled, or got another time.
 	Rescheduled bool
+	// Replaced says that a group got a home without the consent of its former home.
+	Replaced bool
 }

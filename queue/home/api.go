@@ -71,6 +71,9 @@ type Options struct {
 	// Busy says whether the host's load may explain a late ReadIndex. A receive then gets an empty answer and no error,
 	// until the reads have failed for 3 s. It must not block, or call the keeper. Nil means never.
 	Busy func() bool
+	// QueuePaused says whether the queue is paused by options that the shard may not have yet. It must not block, or
+	// call the keeper. Nil means never.
+	QueuePaused func() bool
 	// OnReadFailed hears of each failed read of the state. It must not block, or call the keeper. May be nil.
 	OnReadFailed func(error)
 	// OnEvicted hears of each bucket of a key that a group forgets before it is full. It must not block, or call the

@@ -70,6 +70,9 @@ func (s *fakeState) enqueue(c *queue.Enqueue, a *queue.Applied) {
 	for _, p := range c.Publishes {
 		for _, m := range p.Messages {
 			s.meta.Last++
+			if m.VisibleAt > s.meta.Clock {
+				s.meta.Counters.Delayed++
+			}
 			d := m.VisibleAt > s.meta.Clock
 			s.messages[s.meta.Last] = &fakeMessage{delayed: d, StoredMessage: queue.StoredMessage{
 				Address: s.meta.Last, Stamp: s.meta.Clock, VisibleAt: m.VisibleAt, ExpiresAt: m.ExpiresAt,

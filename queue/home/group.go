@@ -323,13 +323,26 @@ func (g *group) touchActive() {
 }
 
 func (g *group) isPaused() bool {
-	return g.info.Config.Paused || g.k.o.Reader.Meta().Options.Paused
+	return g.info.Config.Paused || g.k.o.Reader.Meta().Options.Paused || g.k.o.QueuePaused != nil && g.k.o.QueuePaused()
 }
 
-// handTo hands out to one waiter. The messages are leased in the ledger first; then the home lease is looked at, and
-// whether the waiter is still there: the delivery starts at that moment, or not at all.
+// handTo hands out to one waiter, once the shard's clock allows that (dueclock.go).
 func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 	now, stamp := g.k.o.Boot(), g.k.o.Stamp()
+	clock, wait, tickAt := g.catchUp(w, stamp)
+	if w.take.clock = clock; wait {
+		if w.why = ticking; g.k.gate(&g.term, now) != GateOpen {
+			w.why, tickAt = gated, min(tickAt, g.k.wantRead())
+		}
+		return false, tickAt
+	}
+	served, again = g.leaseTo(w, now, stamp)
+	return served, min(again, tickAt)
+}
+
+// leaseTo leases messages in the ledger first; then the home lease is looked at, and whether the waiter is still there:
+// the delivery starts at that moment, or not at all.
+func (g *group) leaseTo(w *waiter, now time.Duration, stamp queue.Stamp) (served bool, again time.Duration) {
 	if g.k.gate(&g.term, now) != GateOpen {
 		ready, err := g.led.ready(now, stamp)
 		if err != nil {

@@ -17,6 +17,8 @@ type take struct {
 	onePerKey     bool
 	maxPerKey     int           // 0: no bound
 	memory        ReceiveMemory // may be nil
+	// clock is the shard's, read before any message. Messages that are due later stay (dueclock.go). 0: no bound.
+	clock queue.Stamp
 }
 
 // hindrance says why a receive that got nothing got nothing.
@@ -37,6 +39,7 @@ const (
 	throttled                    // the group has no token, or is held
 	noToken                      // something is ready, but partition 0 has not granted a token
 	noMemory                     // something is ready, but the receive's answer has no room for it
+	ticking                      // a message is due, but the shard's clock has not reached that time
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take
@@ -59,9 +62,15 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 	defer messages.Close()
 	bytes, before := 0, len(out)
 	var last *entry
-	var key *chain // of the last lease
-	ofKey := 0     // leases in a row
-	for n := min(t.max, room); n > 0 && len(l.buried) < MaxReceive; {
+	var key *chain     // of the last lease
+	ofKey := 0         // leases in a row
+	var early []*entry // due, but not by the shard's clock
+	defer func() {
+		for _, e := range early {
+			l.putBack(e)
+		}
+	}()
+	for n := min(t.max, room); n > 0 && len(l.buried) < MaxReceive && len(early) < readAhead; {
 		e, err := l.pickAfter(last, now, stamp)
 		if err != nil {
 			return out, nothing, err
@@ -75,6 +84,10 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 			return out, nothing, err
 		}
 		if !ok || l.learnKey(e, m.Key) {
+			continue
+		}
+		if t.clock != 0 && m.VisibleAt > t.clock {
+			early, last = append(early, e), nil
 			continue
 		}
 		if last = e; l.spent(e) {
@@ -113,6 +126,8 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		return out, recording, nil
 	case l.unread:
 		return out, reading, nil
+	case len(early) > 0:
+		return out, ticking, nil
 	case l.overBudget():
 		return out, overtracked, nil
 	}

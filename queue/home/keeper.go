@@ -31,7 +31,8 @@ type Keeper struct {
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
-	adoptedAt atomic.Uint64 // the version that adoptHeld has seen
+	adoptedAt   atomic.Uint64 // the version that adoptHeld has seen
+	formerUntil atomic.Int64  // the boot time until which a replaced home may deliver
 
 	mu        sync.Mutex
 	closed    bool
@@ -47,6 +48,7 @@ type Keeper struct {
 	readAnew  bool          // and it is to be asked again at once
 	retry     *time.Timer   // tries the first read again
 	retryIn   time.Duration
+	ticker    ticker
 	groups    map[queue.GroupID]*group
 	names     map[string]*group
 	namesAt   uint64 // the version of names
@@ -66,6 +68,9 @@ func NewKeeper(o Options) (*Keeper, error) {
 		groups: map[queue.GroupID]*group{}, names: map[string]*group{},
 	}
 	k.version.Store(1)
+	if o.Rested == 0 { // The replica may have applied a Home just before.
+		k.noteReplaced()
+	}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	k.spawn(k.follow)
 	k.wantRead()
@@ -91,6 +96,9 @@ func (k *Keeper) Applied(a queue.Applied) {
 	if a.Redrive {
 		k.marks.disorder.Add(1)
 	}
+	if a.Replaced {
+		k.noteReplaced()
+	}
 	if len(a.Groups) > 0 {
 		k.version.Add(1)
 	}
@@ -112,6 +120,7 @@ func (k *Keeper) Installed() {
 	k.mu.Lock()
 	k.lease.Restart()
 	k.mu.Unlock()
+	k.noteReplaced()
 	k.marks.delayed.Add(1)
 	k.marks.disorder.Add(1)
 	k.version.Add(1)

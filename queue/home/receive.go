@@ -19,6 +19,7 @@ type waiter struct {
 	patient    bool // waits for the lease quota too
 	conclusive bool // see ReceiveRequest
 	shared     bool // its tokens come from partition 0
+	arrived    queue.Stamp
 	why        hindrance
 	finished   bool
 	ch         chan struct{} // closed when finished; nil: nobody is parked on it
@@ -124,6 +125,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 	}
 	w := &waiter{
 		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient, conclusive: req.Conclusive,
+		arrived: k.o.Stamp(),
 		take: take{
 			max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer,
 			keepTurn: req.KeepTurn, onePerKey: req.OnePerKey, maxPerKey: req.MaxPerKey, memory: req.Memory,
@@ -224,9 +226,10 @@ func (g *group) dismiss(w *waiter) {
 	g.note()
 }
 
-// dismissShort answers receives that do not wait, unless the home lease, a read, a record or a token is on its way.
+// dismissShort answers receives that do not wait, unless the home lease, a read, a commit or a token is on its way.
 func (g *group) dismissShort() {
-	if g.waiters.shorts == 0 || g.why == gated || g.why == reading || g.why == recording || g.awaitsTokens() {
+	if g.waiters.shorts == 0 || g.why == gated || g.why == reading || g.why == recording || g.why == ticking ||
+		g.awaitsTokens() {
 		return
 	}
 	for w := g.waiters.first; w != nil; {
@@ -257,6 +260,8 @@ func (g *group) reason(w *waiter) error {
 		if !g.k.loadExplainsReads() {
 			return g.gateReason()
 		}
+	case ticking:
+		return g.k.tickFailure()
 	case noToken:
 		return g.tokenFailure()
 	case unreadable:
@@ -268,7 +273,7 @@ func (g *group) reason(w *waiter) error {
 // tooEarlyFor says whether a conclusive receive may have a message that the home cannot hand out yet.
 func (g *group) tooEarlyFor(w *waiter) bool {
 	why := cmp.Or(w.why, g.why)
-	return w.conclusive && (why == gated || why == reading || g.awaitsTokens() ||
+	return w.conclusive && (why == gated || why == reading || why == ticking || g.awaitsTokens() ||
 		g.k.gate(&g.term, g.k.o.Boot()) == GateWaiting)
 }
 

@@ -210,6 +210,7 @@ func merge(all *queue.Applied, one queue.Applied) {
 	all.Delayed = all.Delayed || one.Delayed
 	all.Redrive = all.Redrive || one.Redrive
 	all.Expired = all.Expired || one.Expired
+	all.Replaced = all.Replaced || one.Replaced
 	all.Schedules = all.Schedules || one.Schedules
 	all.Rescheduled = all.Rescheduled || one.Rescheduled
 	all.Groups = join(all.Groups, one.Groups)

@@ -120,8 +120,8 @@ func (g Group) Configure(ctx context.Context, cfg queue.GroupConfig, version uin
 // Pause pauses or resumes the group, unless its configuration has changed since it was read.
 func (g Group) Pause(ctx context.Context, paused bool) (api.GroupInfo, error) {
 	cfg := g.info.Config
-	if cfg.Paused == paused {
-		return g.p.groupInfo(g.queue, g.info, g.p.HomeStats()), nil
+	if cfg.Paused == paused { // The call that has made the change may have ended before the home knew of it.
+		return g.after(g.awaitHome(ctx))
 	}
 	cfg.Paused = paused
 	return g.Configure(ctx, cfg, g.info.ConfigVersion)
@@ -129,8 +129,10 @@ func (g Group) Pause(ctx context.Context, paused bool) (api.GroupInfo, error) {
 
 func (g Group) propose(ctx context.Context, cmd queue.Group) error {
 	cmd.Stamp, cmd.OperationID, cmd.ID = g.p.raft.Stamp(), Operation(0), g.info.ID
-	_, err := g.p.carried(ctx, &cmd)
-	return err
+	if _, err := g.p.carried(ctx, &cmd); err != nil {
+		return err
+	}
+	return g.awaitHome(ctx)
 }
 
 // after describes the group after a change that has ended with err.

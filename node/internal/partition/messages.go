@@ -54,10 +54,12 @@ func (p *Partition) Purge(ctx context.Context, r api.PurgeQueue) (api.PurgeReply
 	}
 	_, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), OperationID: Operation(r.OperationID), PurgeTo: to})
 	if code.Is(err, code.MutationFenced) && r.All && r.OperationID != 0 {
-		return api.PurgeReply{Repeated: true}, nil // done under this id, when another message was the last one
+		// The purge was done under this id, when another message was the last one.
+		return api.PurgeReply{Repeated: true}, p.awaitHomes(ctx, p.reader.Groups()...)
 	}
 	if err != nil {
 		return api.PurgeReply{}, err
 	}
-	return api.PurgeReply{Purged: p.reader.Meta().Counters.Purged - before.Counters.Purged, To: to}, nil
+	reply := api.PurgeReply{Purged: p.reader.Meta().Counters.Purged - before.Counters.Purged, To: to}
+	return reply, p.awaitHomes(ctx, p.reader.Groups()...)
 }

@@ -47,7 +47,11 @@ func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address) 
 	if err := p.needLevel(ctx, queue.LevelLimits, "removals of dead letters"); err != nil {
 		return queue.Result{}, err
 	}
-	return p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Remove: letters})
+	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Remove: letters})
+	if err != nil {
+		return res, err
+	}
+	return res, p.awaitHomes(ctx, p.reader.Groups()...)
 }
 
 func (p *Partition) takesPriorities(ctx context.Context) bool {

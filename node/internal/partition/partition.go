@@ -117,6 +117,7 @@ type Partition struct {
 
 	asleep     func(shard uint64) bool
 	siblings   Siblings
+	replicas   Replicas
 	candidates *candidates
 	gate       consumerGate
 	leases     leaseWatch
@@ -156,6 +157,7 @@ type Options struct {
 	Quotas      Quotas
 	Targets     outbox.Targets
 	Siblings    Siblings
+	Replicas    Replicas
 	// LeaderFor returns the replica that should lead a queue of one partition; 0: whoever does.
 	LeaderFor  func(shard uint64) queue.ReplicaID
 	ManyShards bool                   // the housekeeper looks less often
@@ -176,7 +178,7 @@ func Open(o Options) (*Partition, error) {
 	if o.ManyShards {
 		p.tick = housekeepTickMany
 	}
-	p.asleep, p.stops, p.siblings = o.Raft.Asleep, o.Stops, o.Siblings
+	p.asleep, p.stops, p.siblings, p.replicas = o.Raft.Asleep, o.Stops, o.Siblings, o.Replicas
 	p.woken.Store(o.Raft.Cold().On())
 	p.unjudged.Store(p.woken.Load())
 	p.fence.refusal = func() *code.Error {
@@ -202,8 +204,12 @@ func Open(o Options) (*Partition, error) {
 		Stamp:     p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(), Rested: o.Raft.Cold().Rested(o.Shard),
 		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
-		Siblings:     o.Siblings,
-		Busy:         o.Raft.Busy,
+		Siblings: o.Siblings,
+		Busy:     o.Raft.Busy,
+		QueuePaused: func() bool { // A cold shard gets the catalog's options only after it has woken.
+			options, _ := o.Fleet.Options(o.Shard)
+			return options.Paused
+		},
 		OnEvicted:    o.Metrics.evicted.Inc,
 		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
 	})
