@@ -2,6 +2,7 @@ package queue
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
@@ -17,9 +18,11 @@ const MaxGroups = 1024
 // is refused with GroupExistsMismatch; LimitReached beyond MaxGroups. From LevelCollect on, the messages that a work
 // queue's first group skips are kept for SetUpMs.
 // Delete: range deletes, nothing is walked; UnknownGroup; MutationFenced unless the epoch is the expected one.
-// Messages that only this group held back are reclaimed by Retention commands.
+// Messages that only this group held back are reclaimed by Retention commands. From LevelEnds on, those that the
+// other groups' filters have refused become unmatched instead (unmatched_review.go).
 // Reset: the group starts anew, as a new group would: finished ranges, retry state, recorded leases and dead
-// letters go, epoch + 1. The home stays, and so do HomeIndex and Released: no Home has been committed.
+// letters go, epoch + 1. The home stays, and so do HomeIndex and Released: no Home has been committed. From LevelEnds
+// on, the unfinished messages below the new start count as purged, and are reviewed as after a delete.
 // Configure: MutationFenced unless the config version is the expected one. A new filter holds for the messages above
 // the last address. Backpressure if the filter changes before the sift has come to the last change.
 //
@@ -47,18 +50,22 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 	t.event.Groups = append(t.event.Groups, c.ID)
 	switch c.Op {
 	case GroupDelete:
+		t.beginReview(c.ID, t.meta.Last)
 		if t.deleteGroup(g); len(t.s.ids) == 1 { // All messages wait for a first group now.
 			t.unindexRange(1, t.meta.Last)
 		}
 		t.reviewAll()
 	case GroupReset:
+		start := t.startOf(c.Start)
+		t.beginReview(c.ID, start)
 		g = t.edit(c.ID)
-		if t.resetGroup(g, c.Start); g.present != nil && g.start < t.meta.Last {
+		if t.resetGroup(g, start); g.present != nil && g.start < t.meta.Last {
 			t.beginBacklog()
 		}
 		t.reviewAll()
 	case GroupConfigure:
 		if g = t.edit(c.ID); c.Config.Filter != g.config.Filter {
+			t.rememberFilter(g)
 			g.changeFilter(c.Config.Filter, t.meta.Last)
 		}
 		g.config = ownConfig(c.Config)
@@ -106,6 +113,7 @@ func (t *tx) createGroup(c *Group, r *Result) {
 
 func (t *tx) deleteGroup(g *group) {
 	t.deleted = g.id
+	t.edited = slices.DeleteFunc(t.edited, func(x *group) bool { return x.id == g.id })
 	t.dropTokenBuckets(g.id)
 	t.clearGroup(g.id)
 	t.b.Delete(appendKey1(t.key[:0], kindGroup, uint64(g.id)))
@@ -117,16 +125,21 @@ func (t *tx) clearGroup(id GroupID) {
 	for _, kind := range [...]byte{kindDone, kindRetry, kindLease, kindDead, kindExport} {
 		t.b.DeleteRange(appendKey1(nil, kind, uint64(id)), appendKey1(nil, kind, uint64(id)+1))
 	}
+	if t.meta.FormatLevel >= LevelEnds {
+		t.b.DeleteRange(appendKey1(nil, kindFormerFilter, uint64(id)), appendKey1(nil, kindFormerFilter, uint64(id)+1))
+	}
 }
 
-func (t *tx) resetGroup(g *group, at Start) {
+func (t *tx) resetGroup(g *group, start Address) {
+	passed := t.passedOver(g, start)
 	t.clearGroup(g.id)
 	g.done = &rangeSet{id: g.id, writes: g.done.writes + 1}
-	g.exports, g.endedEarly = 0, false
+	g.exports, g.endedEarly, g.lostAt = 0, false, 0
 	g.c = GroupCounters{Retries: g.c.Retries, Redriven: g.c.Redriven, DeadTotal: g.c.DeadTotal}
 	g.epoch++
 	t.markEpoch(g)
-	t.begins(g, t.startOf(at))
+	t.begins(g, start)
+	g.base, g.c.Purged = g.base-passed, passed
 	t.event.Redrive = true
 }
 

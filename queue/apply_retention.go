@@ -74,6 +74,7 @@ func (t *tx) retention(c *Retention, r *Result) {
 	t.setOptions(c)
 	t.forgetOutboxes(c.Forget)
 	t.sweep()
+	t.sweepMarks()
 	t.mapGone()
 	r.Version = t.meta.Options.Version
 }
@@ -97,6 +98,9 @@ func (t *tx) setOptions(c *Retention) {
 		if m.Options.Mode != was.Mode {
 			t.unindexRange(1, m.Last)
 			t.reviewAll()
+		}
+		if m.Options.KeepUnmatchedMs != was.KeepUnmatchedMs {
+			m.aging.due = DelayedKey{}
 		}
 		t.changeRetention(was.TTLMs)
 	}
@@ -384,9 +388,11 @@ func (t *tx) reclaimOne(a Address, value []byte, parked bool, kept Address) {
 	if !expired && keeps || !t.finishedByAll(a) {
 		return
 	}
+	unmatched := t.meta.UnmatchedKept.Total()
 	t.deleteMessage(a, parked, &h)
 	if expired {
 		t.meta.Counters.Expired++
+		t.lose(1, unmatched-t.meta.UnmatchedKept.Total())
 	} else {
 		t.meta.Counters.Reclaimed++
 	}
@@ -400,7 +406,7 @@ func (t *tx) expireFor(a Address, h *messageHead) {
 			continue
 		}
 		t.finishFor(t.edit(id), a)
-		t.edit(id).c.Expired++
+		t.loseFor(t.edit(id), 1, false)
 		t.event.Expired = true
 	}
 }

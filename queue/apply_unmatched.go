@@ -11,6 +11,10 @@ import "github.com/tierq/tierq/queue/code"
 // and ends early after maxRewriteBytes or at a message that a group has yet to sift. Refused: UnknownGroup,
 // QueueRetired, and LimitReached if no address is left.
 //
+// From LevelEnds on, the step also recovers a listed message that an earlier filter of the group has skipped, although
+// another group has matched it. Only this group gets the copy, which needs room in the queue (recovered.go). If there
+// is none, Result.Acks ends with AckUnknown.
+//
 // Without a Group, the step evicts the oldest messages until their charge is at most KeepBytes.
 type UnmatchedChange struct {
 	Group     GroupID
@@ -70,25 +74,38 @@ func (t *tx) tendUnmatched(c *UnmatchedChange, r *Result) {
 
 func (t *tx) recoverUnmatched(c *UnmatchedChange) (states []AckState) {
 	e, read := &enqueuer{tx: t}, 0
-	sifted, _, _ := siftSpan(t.allGroups(), t.meta.Last)
+	defer e.writeBits()
+	judged, history := t.judgedTo(), loadFilterHistory(t.r, c.Group)
 	var message candidate
 	for i, a := range c.Recover {
-		if a > sifted || read >= maxRewriteBytes {
+		if a > judged || read >= maxRewriteBytes {
 			break
 		}
-		if states = append(states, AckAlready); !t.isUnmatched(a) || !t.finishedByAll(a) {
+		states = append(states, AckAlready)
+		g, unmatched := t.group(c.Group), t.isUnmatched(a) && t.finishedByAll(a)
+		if !unmatched && (a <= g.start || a > history.last() || !t.isFinished(g, a)) {
 			continue
 		}
-		value, parked, _ := t.stored(a)
+		value, parked, ok := t.stored(a)
+		if !ok {
+			continue
+		}
 		old, err := readMessage(a, parked, value)
 		check(err)
 		message.read(value)
-		if read += old.Bytes(); t.group(c.Group).present.match(&message) && !t.expired(&message.head) {
+		switch read += old.Bytes(); {
+		case t.expired(&message.head):
+		case unmatched && g.present.match(&message):
 			e.skipFor(e.renew(&old, message.head), func(g *group) bool { return g.id != c.Group && a <= g.start })
 			states[i] = AckDone
+		case !history.mayRecover(t.r, &t.meta, g, a, &message):
+		case e.copyFor(c.Group, &old, message.head):
+			states[i] = AckDone
+		default:
+			states[i] = AckUnknown
+			return states
 		}
 	}
-	e.writeBits()
 	return states
 }
 
@@ -97,8 +114,13 @@ func (e *enqueuer) renew(old *StoredMessage, h messageHead) Address {
 	e.dropUnseen(old.Address) // Its dedup id stays known.
 	e.deleteMessage(old.Address, old.Parked, &h)
 	e.meta.Counters.Reclaimed++
+	return e.storeAnew(old, h, recipient{})
+}
+
+// storeAnew stores a copy of a message, with its due time and a new life of the same length.
+func (e *enqueuer) storeAnew(old *StoredMessage, h messageHead, to recipient) Address {
 	end := h.life().from(max(e.now(), h.visibleAt)).end
-	return e.store(messageHead{expiresAt: end, producer: h.producer, seq: h.seq},
+	return e.store(messageHead{expiresAt: end, producer: h.producer, seq: h.seq, recipient: to},
 		&Message{Key: old.Key, VisibleAt: old.VisibleAt, Priority: old.Priority, Headers: old.Headers, Body: old.Body})
 }
 

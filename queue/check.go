@@ -55,6 +55,7 @@ func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	c.counters()
 	c.schedules()
 	c.unmatched(groups)
+	c.recoveries(groups)
 	for _, g := range groups {
 		err := c.groupOf(g)
 		if errors.Is(err, ErrCorrupt) {

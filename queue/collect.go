@@ -21,7 +21,8 @@ func (m *metaValue) reclaims(groups int) bool { return m.Options.Mode == ModeWor
 func (m *metaValue) uncollected() bool { return !m.unchecked.empty() || !m.checking.empty() }
 
 // kept is the address up to which messages wait for a group that starts earlier than these, or has another filter; 0
-// for none. From LevelKeep on the unmatched index keeps what a filter refuses, unless the set-up began before.
+// for none. From LevelKeep on the unmatched index keeps what a filter refuses, unless the set-up began before. A
+// review keeps its messages too.
 func (m *metaValue) kept(groups []*group) Address {
 	to, indexed := m.KeptTo, m.FormatLevel >= LevelKeep && m.keepsNewUntil == 0 && m.keptUnmatched == 0
 	for _, g := range groups {
@@ -29,12 +30,12 @@ func (m *metaValue) kept(groups []*group) Address {
 			to = min(to, g.start)
 		}
 	}
-	return to
+	return max(to, m.ReviewTo)
 }
 
 func (t *tx) kept() Address {
 	if t.meta.KeptTo == 0 {
-		return 0
+		return t.meta.ReviewTo
 	}
 	return t.meta.kept(t.allGroups())
 }
@@ -139,7 +140,7 @@ func (t *tx) collectForRoom(messages, bytes uint64, drops bool) bool {
 			_, _, unsifted := siftSpan(t.allGroups(), m.Last)
 			wanted := m.WantedCounters()
 			return !overflows(&m.Options, &wanted, messages, bytes) ||
-				!m.uncollected() && !unsifted && m.UnmatchedKept.Messages == 0
+				!m.uncollected() && !unsifted && !m.reviewing() && m.UnmatchedKept.Messages == 0
 		case m.uncollected():
 			t.collect(m.Last)
 		case m.Options.Mode != ModeWork || !t.sift() && !t.evictForRoom(coming.messages, coming.bytes):

@@ -77,6 +77,10 @@ func DescribeKey(key []byte) string {
 		return fmt.Sprintf("token-bucket-age end=%d group=%d key=%016x", first, tokensNameOf(key).group, last)
 	case kindHold:
 		return fmt.Sprintf("hold group=%d key=%016x", first, last)
+	case kindFormerFilter:
+		return fmt.Sprintf("former-filter group=%d to=@%d", first, last)
+	case kindRecovered:
+		return fmt.Sprintf("recovered @%d group=%d", first, last)
 	case kindUnseen:
 		return fmt.Sprintf("unseen @%d", last)
 	case kindPriority:
@@ -130,6 +134,10 @@ func describeRecord(kind byte, value []byte) string {
 	case kindLease:
 		l, _ := readLease(value)
 		return describeFields(l)
+	case kindFormerFilter:
+		f := decoded((*formerFilter).decode, value)
+		f.clauses = nil
+		return describeFields(f)
 	case kindDead:
 		d, _ := readDead(0, value)
 		return describeFields(d)

@@ -102,6 +102,14 @@ func levelOf(c Command) (level uint32) {
 	return level
 }
 
+// pairNeedsEnds reports whether only a shard from LevelEnds on can have stored a pair.
+func pairNeedsEnds(key, value []byte) bool {
+	if key[0] == kindGroup {
+		return len(value) > 0 && value[0] == groupFormat5
+	}
+	return key[0] == kindFormerFilter || key[0] == kindRecovered
+}
+
 // pairNeedsKeep reports whether only a shard from LevelKeep on can have stored a pair.
 func pairNeedsKeep(key, value []byte) bool {
 	if key[0] == kindSchedule {

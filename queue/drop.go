@@ -15,6 +15,7 @@ func (t *tx) dropTo(to Address, purge bool) {
 	for _, id := range t.liveGroups() {
 		t.dropFor(id, to, purge)
 	}
+	unmatched := t.meta.UnmatchedKept.Total()
 	t.unindexRange(1, to)
 	n := t.takeInPlace(to) + t.takeParked(to)
 	c := &t.meta.Counters
@@ -22,6 +23,7 @@ func (t *tx) dropTo(to Address, purge bool) {
 		c.Purged += n
 	} else {
 		c.Dropped += n
+		t.lose(n, unmatched-t.meta.UnmatchedKept.Total())
 	}
 	if to > t.meta.Line {
 		t.moveLine(to)
@@ -47,7 +49,7 @@ func (t *tx) dropFor(id GroupID, to Address, purge bool) {
 	if purge {
 		c.Purged += dropped
 	} else {
-		c.Expired += dropped
+		t.loseFor(g, dropped, true)
 	}
 	t.raise(g, to)
 }

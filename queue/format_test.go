@@ -73,7 +73,15 @@ func storedValues(t testing.TB) map[string][]byte {
 	keeping.FormatLevel, keeping.Options.KeepUnmatchedMs, keeping.Options.KeepUnmatchedBytes = LevelKeep, 20, 21
 	keeping.UnmatchedKept, keeping.backlog = UnmatchedCounts{8, 9, 10}, unmatchedBacklog{11, 12, 13, 14}
 	keeping.evictedTo, keeping.returnedTo, keeping.tokenBuckets = 15, 16, 17
+	ending, losing := keeping, early
+	ending.FormatLevel, ending.aging = LevelEnds, unmatchedAging{18, DelayedKey{19, 20}}
+	ending.ReviewFrom, ending.ReviewTo, ending.recovered = 21, 22, recoveryMarks{23, 24}
+	ending.LostWithoutGroup, ending.LostWithoutGroupAt = 25, 26
+	losing.c.Dropped, losing.lostAt = 3, 1_764_457_200_123
 	return map[string][]byte{
+		"meta7":         ending.encode(nil),
+		"group5":        losing.encode(nil),
+		"former_filter": (&formerFilter{known: true, filter: matchAll.Encode()}).encode(nil),
 		"tokens":        new(fullTokenBucket()).encode(nil),
 		"meta6":         keeping.encode(nil),
 		"unmatched":     (&unmatchedEntry{letter: true, size: 300, published: 1_764_457_200_123}).encode(nil),
@@ -148,7 +156,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v Schedule
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "meta", "meta2", "meta3", "meta4", "meta5", "meta6":
+	case "meta", "meta2", "meta3", "meta4", "meta5", "meta6", "meta7":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -167,7 +175,11 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v dedupValue
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "group", "group2", "group3", "group4", "group_idle":
+	case "former_filter":
+		var v formerFilter
+		err := v.decode(b)
+		return v.encode(nil), err
+	case "group", "group2", "group3", "group4", "group5", "group_idle":
 		var v group
 		if err := v.decode(b); err != nil {
 			return nil, err
@@ -325,7 +337,8 @@ func keysInOrder() [][]byte {
 		appendScheduleKey(nil, "a"),
 		appendScheduleKey(nil, "nightly"),
 		appendUnmatchedKey(nil, 5), tokensName{1, 2}.key(nil, kindTokens), tokensName{1, 2}.ageKey(nil, 9),
-		tokensName{1, 2}.key(nil, kindHold), {kindEnd},
+		tokensName{1, 2}.key(nil, kindHold), appendGroupAddressKey(nil, kindFormerFilter, 1, 5),
+		appendRecoveredKey(nil, 5, 1), {kindEnd},
 	}
 }
 
@@ -378,7 +391,7 @@ func TestLanesAndBuckets(t *testing.T) {
 // FuzzStoredValue: no bytes make a decoder panic or allocate beyond them.
 func FuzzStoredValue(f *testing.F) {
 	kinds := []string{"meta", "message", "producer", "dedup", "group", "retry", "lease", "dead", "op", "count", "done",
-		"meta5", "group3", "schedule", "group4", "schedule2"}
+		"meta5", "group3", "schedule", "group4", "schedule2", "meta7", "group5", "former_filter"}
 	values := storedValues(f)
 	for i, kind := range kinds {
 		f.Add(uint8(i), values[kind])

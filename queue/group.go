@@ -39,6 +39,7 @@ type group struct {
 
 	// endedEarly says that the group has removed or buried a message before the message was due.
 	endedEarly bool
+	lostAt     Stamp // see GroupInfo.LostAt
 
 	wm Watermark
 	selection
@@ -57,6 +58,8 @@ func (g *group) counterList() [11]*uint64 {
 // format returns the format of the group's record.
 func (g *group) format() byte {
 	switch {
+	case g.lostAt != 0 || g.c.Dropped != 0:
+		return groupFormat5
 	case g.endedEarly:
 		return groupFormat4
 	case g.sifted != 0 || g.changedAt != 0 || g.c.Skipped != 0:
@@ -75,6 +78,9 @@ func (g *group) encode(dst []byte) []byte {
 	if format >= groupFormat3 {
 		dst = putUint(putUint(putUint(dst, g.c.Skipped), uint64(g.sifted)), uint64(g.changedAt))
 		dst = putString(dst, string(g.former))
+	}
+	if format >= groupFormat5 {
+		dst = putUint(putUint(putBool(dst, g.endedEarly), g.c.Dropped), uint64(g.lostAt))
 	}
 	dst = putString(dst, g.name)
 	dst = putUint(dst, g.configVersion)
@@ -99,7 +105,7 @@ func (g *group) encode(dst []byte) []byte {
 }
 
 func (g *group) decode(b []byte) error {
-	format := formatUpTo(b, groupFormat4)
+	format := formatUpTo(b, groupFormat5)
 	r, err := readValue("group", format, b)
 	if err != nil {
 		return err
@@ -110,6 +116,9 @@ func (g *group) decode(b []byte) error {
 	if format >= groupFormat3 {
 		g.c.Skipped, g.sifted, g.changedAt = r.uint(), Address(r.uint()), Address(r.uint())
 		g.former, g.endedEarly = Filter(r.string()), format == groupFormat4
+	}
+	if format >= groupFormat5 {
+		g.endedEarly, g.c.Dropped, g.lostAt = r.bool(), r.uint(), Stamp(r.uint())
 	}
 	if format != g.format() {
 		r.fail()
@@ -204,7 +213,7 @@ func (g *group) info(m *metaValue) GroupInfo {
 	i := GroupInfo{ID: g.id, Name: g.name, Config: g.config, ConfigVersion: g.configVersion, Home: g.home,
 		HomeIndex: g.homeIndex, Released: g.released, Epoch: g.epoch, ClaimGeneration: g.claims, Start: g.start,
 		Floor: g.wm.Floor(), WatermarkBytes: g.wm.EncodedBytes(), Exports: g.exports, Counters: g.c}
-	i.SinceEpoch, i.FilterFrom = g.since, g.changedAt
+	i.SinceEpoch, i.FilterFrom, i.LostAt = g.since, g.changedAt, g.lostAt
 	if g.behind(m.Last) {
 		i.Unsifted = g.sifted + 1
 	}

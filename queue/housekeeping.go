@@ -14,7 +14,7 @@ type Chores struct {
 	// is cheaper, so a housekeeper may wait for the line first.
 	Finished Address
 	// Sweep says that an empty Retention goes on with work that apply does in steps: sweeping the delayed index,
-	// mapping what is gone, collecting, or forgetting.
+	// mapping what is gone, reviewing, collecting, or forgetting.
 	Sweep bool
 	// Sift says that messages wait for the filter of a group. Any Retention takes a step, and the messages of a busy
 	// shard can wait for the housekeeper's next round.
@@ -61,8 +61,8 @@ func (s *QueueStateMachine) Chores(now Stamp, from Address) (c Chores, err error
 	defer k.close()
 	k.now = now
 	m := &k.meta
-	c.Sweep = m.sweeping || m.unmapped() || !m.checking.empty() || m.KeptTo != 0 && m.KeptUntil <= now ||
-		now > forgetLag && k.overdue(now-forgetLag)
+	c.Sweep = m.sweeping || m.unmapped() || m.reviewing() || !m.checking.empty() ||
+		m.KeptTo != 0 && m.KeptUntil <= now || now > forgetLag && k.overdue(now-forgetLag)
 	k.line(&c)
 	k.scan(&c, &s.expiry, from, version)
 	if c.Again = s.expiry.again(now); m.KeptTo != 0 {

@@ -9,33 +9,35 @@ import (
 // The key space of a shard. A key is kind | …, integers big-endian; queue/store puts shard | incarnation before it
 // (queue/FORMAT.md#state). Part of the format; do not renumber.
 const (
-	kindMeta        = 0x01 // –
-	kindMessage     = 0x02 // address
-	kindParked      = 0x03 // address
-	kindDelayed     = 0x04 // visible-at, address
-	kindProducer    = 0x05 // producer kind, id, sub
-	kindProducerUse = 0x06 // last use, producer kind, id, sub: the order of forgetting
-	kindDedup       = 0x07 // hash of the dedup id
-	kindDedupAge    = 0x08 // expires-at, hash
-	kindGroup       = 0x09 // group id
-	kindGroupName   = 0x0a // name
-	kindDone        = 0x0b // group id (0: addresses that exist for nobody any more), lane, first position
-	kindRetry       = 0x0c // group id, address
-	kindLease       = 0x0d // group id, address
-	kindDead        = 0x0e // group id, address
-	kindOp          = 0x0f // operation id
-	kindOpAge       = 0x10 // expires-at, operation id
-	kindCount       = 0x11 // bucket of bucketSize addresses
-	kindExport      = 0x12 // group id, export number
-	kindImport      = 0x13 // –: an import that is under way
-	kindUnseen      = 0x14 // address
-	kindPriority    = 0x15 // priority, bucket of bucketSize addresses
-	kindSchedule    = 0x16 // name
-	kindUnmatched   = 0x17 // address
-	kindTokens      = 0x18 // group id, hash of the key
-	kindTokensAge   = 0x19 // end, group id, hash
-	kindHold        = 0x1a // group id, hash: the token buckets that have a hold
-	kindEnd         = 0x1b // above all keys
+	kindMeta         = 0x01 // –
+	kindMessage      = 0x02 // address
+	kindParked       = 0x03 // address
+	kindDelayed      = 0x04 // visible-at, address
+	kindProducer     = 0x05 // producer kind, id, sub
+	kindProducerUse  = 0x06 // last use, producer kind, id, sub: the order of forgetting
+	kindDedup        = 0x07 // hash of the dedup id
+	kindDedupAge     = 0x08 // expires-at, hash
+	kindGroup        = 0x09 // group id
+	kindGroupName    = 0x0a // name
+	kindDone         = 0x0b // group id (0: addresses that exist for nobody any more), lane, first position
+	kindRetry        = 0x0c // group id, address
+	kindLease        = 0x0d // group id, address
+	kindDead         = 0x0e // group id, address
+	kindOp           = 0x0f // operation id
+	kindOpAge        = 0x10 // expires-at, operation id
+	kindCount        = 0x11 // bucket of bucketSize addresses
+	kindExport       = 0x12 // group id, export number
+	kindImport       = 0x13 // –: an import that is under way
+	kindUnseen       = 0x14 // address
+	kindPriority     = 0x15 // priority, bucket of bucketSize addresses
+	kindSchedule     = 0x16 // name
+	kindUnmatched    = 0x17 // address
+	kindTokens       = 0x18 // group id, hash of the key
+	kindTokensAge    = 0x19 // end, group id, hash
+	kindHold         = 0x1a // group id, hash: the token buckets that have a hold
+	kindFormerFilter = 0x1b // group id, last address
+	kindRecovered    = 0x1c // address, group id
+	kindEnd          = 0x1d // above all keys
 )
 
 // The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.

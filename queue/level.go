@@ -104,6 +104,9 @@ func (c *Import) Level() (level uint32) {
 		if pairNeedsKeep(key, value) {
 			level = max(level, LevelKeep)
 		}
+		if pairNeedsEnds(key, value) {
+			level = max(level, LevelEnds)
+		}
 		return nil
 	})
 	return level

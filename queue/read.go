@@ -30,6 +30,12 @@ type Meta struct {
 	Schedules   uint64
 	// UnmatchedKept counts the stored messages that no group's filter matches, from LevelKeep on.
 	UnmatchedKept UnmatchedCounts
+	// The messages above ReviewFrom and up to ReviewTo may yet be found unmatched, because a group has given them up.
+	ReviewFrom, ReviewTo Address
+	// LostWithoutGroup counts the messages that a work queue has expired or dropped while it had no group, from
+	// LevelEnds on, and LostWithoutGroupAt is when it last did.
+	LostWithoutGroup   uint64
+	LostWithoutGroupAt Stamp
 }
 
 // Counters are exact, replicated sums of a shard.
@@ -73,6 +79,8 @@ type GroupInfo struct {
 	FilterFrom Address
 	// Unsifted is an address from which on Counters.Unfinished may count messages that the filter refuses; 0 for none.
 	Unsifted Address
+	// LostAt is when an unfinished message last expired or was dropped, from LevelEnds on; 0 for never.
+	LostAt Stamp
 }
 
 // GroupCounters: Assigned = Unfinished + Acked + Dead + Exported + Expired + Purged + Cancelled + Skipped, for the
@@ -92,6 +100,7 @@ type GroupCounters struct {
 	Retrying   uint64 // retry entries of unfinished messages now
 	Leased     uint64 // recorded leases now
 	Skipped    uint64 // by the group's filter, or as a letter that has returned to another group
+	Dropped    uint64 // the part of Expired that a limit or the retention has dropped, from LevelEnds on
 }
 
 // StoredMessage is a message at rest.

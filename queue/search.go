@@ -1,6 +1,9 @@
 package queue
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // Search asks for stored messages in address order. A message must meet every condition that is set.
 type Search struct {
@@ -13,6 +16,8 @@ type Search struct {
 	Since, Until Stamp
 	// Unmatched asks only for the messages that are kept because no group's filter matches them.
 	Unmatched bool
+	// OrSkippedBy adds to those the messages that this group could recover because an earlier filter has skipped them.
+	OrSkippedBy GroupID
 	// In may be nil.
 	In *InGroup
 	// Limit and MaxBytes bound the messages that are returned; the last one may exceed MaxBytes.
@@ -62,7 +67,8 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 	unmatched := unmatchedCursor(k.snap, &k.meta)
 	defer unmatched.close()
 	steps, size, from := 0, 0, max(q.From, f.Span.First)
-	if q.Unmatched {
+	skipped, lastSkipped := k.recoverableBy(q.OrSkippedBy)
+	if q.Unmatched && from > lastSkipped {
 		from = firstUnmatched(k.snap, &k.meta, from)
 	}
 	for a, at := range storedFrom(k.snap, &k.meta, from) {
@@ -76,7 +82,7 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 		}
 		value := at.value()
 		steps, f.Passed = steps+1, f.Passed+len(value)
-		if !unmatched.has(a) && (q.Unmatched || !all && a > k.kept && !w.any(a)) {
+		if !unmatched.has(a) && (q.Unmatched && !skipped(a, value) || !all && a > k.kept && !w.any(a)) {
 			continue
 		}
 		f.Seen++
@@ -97,6 +103,24 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 		}
 	}
 	return f, nil
+}
+
+// recoverableBy returns a test for the messages that a group could recover as copies, and an address above which there
+// is none.
+func (k *housekeeper) recoverableBy(id GroupID) (skipped func(a Address, value []byte) bool, last Address) {
+	at := slices.IndexFunc(k.groups, func(g *group) bool { return g.id == id })
+	if at < 0 {
+		return func(Address, []byte) bool { return false }, 0
+	}
+	history := loadFilterHistory(k.snap, id)
+	var message candidate
+	return func(a Address, value []byte) bool {
+		if a > history.last() {
+			return false
+		}
+		message.read(value)
+		return history.mayRecover(k.snap, &k.meta, k.groups[at], a, &message)
+	}, history.last()
 }
 
 // span finds the addresses between which a search may find something. Stamps rise with addresses.

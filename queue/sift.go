@@ -19,7 +19,7 @@ func (s *QueueStateMachine) unsifted() bool {
 			return true
 		}
 	}
-	return false
+	return s.meta.reviewing()
 }
 
 // siftSpan returns the least and the greatest address that the groups which are behind have sifted.
@@ -34,7 +34,7 @@ func siftSpan(groups []*group, last Address) (low, high Address, some bool) {
 }
 
 // sift takes one step, and says whether any group was behind. If the groups stand at different addresses, half of the
-// step goes to those in front: a new group's backlog must not hold the others up.
+// step goes to those in front: a new group's backlog must not hold the others up. A review takes its step too.
 func (t *tx) sift() bool {
 	low, high, some := siftSpan(t.allGroups(), t.meta.Last)
 	switch {
@@ -45,7 +45,7 @@ func (t *tx) sift() bool {
 		t.siftAbove(high, 2)
 		t.siftAbove(low, 2)
 	}
-	return some
+	return t.review(nil) || some
 }
 
 // judge is one group in a step of the sift.
@@ -85,12 +85,14 @@ type sifter struct {
 	from       Address
 	message    candidate
 	indexed    keyCursor // the unmatched index
+	histories  filterHistories
 	judgements int
 }
 
 // siftAbove sifts, with one of so many shares of a step, for the groups that have sifted up to an address or further.
 func (t *tx) siftAbove(from Address, shares int) {
 	s := sifter{tx: t, groups: t.allGroups(), from: from, indexed: unmatchedCursor(t.r, &t.meta)}
+	s.histories.r = t.r
 	defer s.indexed.close()
 	for _, g := range s.groups {
 		if g.behind(t.meta.Last) && g.sifted >= from {

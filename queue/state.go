@@ -63,7 +63,8 @@ type Options struct {
 // group's numbered dead letters; (10) from the first stored message up to meta.mapped an address is either stored or
 // gone; (11) an unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no
 // other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants; (15) meta counts
-// the entries of the unmatched index, and each has a stored message; (16) token buckets agree with their indexes.
+// the entries of the unmatched index, and each has a stored message; (16) token buckets agree with their indexes;
+// (17) meta counts the marks of recovered messages, and each former filter has its group.
 //
 // Only deleteMessage, takeInPlace, takeParked and removeFinished delete messages. Only finisher.finish,
 // expirer.exported, expirer.remove, finishFor, keepFor and dropFor finish them.

@@ -151,7 +151,7 @@ func (t *tx) keepUnmatched(a Address, h *messageHead) bool {
 	m := &t.meta
 	v := unmatchedEntry{letter: h.producer.Kind == ProducerOutbox || h.flags&messageDied != 0, size: h.size,
 		published: h.stamp}
-	if !v.letter && (a <= m.backlog.evictedTo || m.backlog.to < a && a <= m.evictedTo) {
+	if !v.letter && (a <= m.backlog.evictedTo || m.backlog.to < a && a <= m.evictedTo || a <= m.aging.to) {
 		return false
 	}
 	t.b.Set(appendUnmatchedKey(t.key[:0], a), v.encode(t.val[:0]))
@@ -188,7 +188,7 @@ func (t *tx) unindexRange(first, last Address) {
 func (t *tx) beginBacklog() {
 	if m := &t.meta; m.keepsUnmatched() && m.Counters.Messages > 0 {
 		m.backlog = unmatchedBacklog{to: m.Last, since: t.now(), charge: m.UnmatchedKept.Charge()}
-		m.evictedTo = m.Last
+		m.evictedTo, m.aging = m.Last, unmatchedAging{}
 	}
 }
 

@@ -42,6 +42,9 @@ func nextEviction(r store.Reader, m *metaValue) (at Stamp) {
 	if m.beyondBound() > 0 || m.crowded() {
 		return 1
 	}
+	if m.FormatLevel >= LevelEnds {
+		return nextAged(r, m)
+	}
 	if m.backlog.charge > 0 {
 		at = m.keptUntil(m.backlog.since)
 	}
@@ -56,6 +59,11 @@ func nextEviction(r store.Reader, m *metaValue) (at Stamp) {
 // evictDue takes a step against what is beyond the age or the bound of bytes.
 func (t *tx) evictDue() {
 	m := &t.meta
+	if m.FormatLevel >= LevelEnds {
+		t.evictAged()
+		t.evict(&m.evictedTo, m.Last, func(Stamp) bool { return m.beyondBound() > 0 })
+		return
+	}
 	over := func(since Stamp) bool { return !t.clamped && m.keptUntil(since) <= m.Clock }
 	if m.backlog.charge > 0 && over(m.backlog.since) {
 		t.evict(&m.backlog.evictedTo, m.backlog.to, func(Stamp) bool { return true })
@@ -87,20 +95,42 @@ func (t *tx) evictBehind() {
 	}
 }
 
-// evict moves a position up through the index while due says so, and says whether it has moved. It stops where a
-// group has yet to sift, because that group may want the message.
+// evict is evictBy that passes over no message.
 func (t *tx) evict(position *Address, last Address, due func(published Stamp) bool) bool {
+	return t.evictBy(position, last, func(_ Address, v unmatchedEntry) verdict {
+		if due(v.published) {
+			return evictIt
+		}
+		return stopHere
+	})
+}
+
+// verdict is what an eviction does with an indexed message.
+type verdict uint8
+
+const (
+	passOver verdict = iota
+	evictIt
+	stopHere
+)
+
+// evictBy moves a position up through the index as judge says, and says whether it has moved. It passes over letters.
+// It stops where a group has yet to sift, because that group may want the message.
+func (t *tx) evictBy(position *Address, last Address, judge func(Address, unmatchedEntry) verdict) bool {
 	m, from, read := &t.meta, *position, 0
 	if m.UnmatchedKept.Messages == 0 {
 		return false
 	}
-	sifted, _, _ := siftSpan(t.allGroups(), m.Last)
 	var evicted []Address
-	for a, v := range unmatchedIn(t.r, m, from+1, min(last, sifted)) {
-		if read == maxEvicted || !v.letter && !due(v.published) {
+	for a, v := range unmatchedIn(t.r, m, from+1, min(last, t.judgedTo())) {
+		outcome := passOver
+		if !v.letter {
+			outcome = judge(a, v)
+		}
+		if read == maxEvicted || outcome == stopHere {
 			break
 		}
-		if read, *position = read+1, a; !v.letter {
+		if read, *position = read+1, a; outcome == evictIt {
 			m.countEntry(a, v, -1)
 			evicted = append(evicted, a)
 		}
@@ -108,7 +138,7 @@ func (t *tx) evict(position *Address, last Address, due func(published Stamp) bo
 	if len(evicted) == 0 {
 		return read > 0
 	}
-	m.Unmatched, m.UnmatchedAt = m.Unmatched+uint64(len(evicted)), t.now()
+	t.giveUpUnmatched(uint64(len(evicted)))
 	t.mayBeFinished(evicted[0], *position)
 	if len(evicted) == read && read >= manyKeys {
 		t.b.DeleteRange(appendUnmatchedKey(nil, evicted[0]), appendUnmatchedKey(nil, *position+1))

@@ -75,13 +75,16 @@ func (s *sifter) index(a Address, matched, refused bool) {
 	s.mayBeFinished(a, a)
 }
 
-// noGroupMatches judges the sift's message for every group that owns it. An earlier filter is not remembered, and then
+// noGroupMatches judges the sift's message for every group that owns it. If an earlier filter is not remembered,
 // only a finished message of the backlog counts as refused: its Enqueue has judged any other.
 func (s *sifter) noGroupMatches(a Address) bool {
 	return !slices.ContainsFunc(s.groups, func(g *group) bool {
+		former, known := s.histories.of(g.id).at(a)
 		switch s.judgements += s.message.cost() * g.judgementWeight(); {
 		case a <= g.start:
 			return false
+		case known:
+			return g.matches(former, &s.message) || isRecovered(s.r, &s.meta, a, g.id)
 		case a <= min(g.sifted, g.changedAt), !g.sifts() && g.c.Skipped > 0:
 			return a > s.meta.backlog.to || !s.isFinished(g, a)
 		case a > g.sifted:

@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,13 @@ import (
 
 // typedCharge is what a message of typed counts against KeepUnmatchedBytes.
 const typedCharge = 48 + 5
+
+// atKeepLevels runs a test at each format level that keeps unmatched messages.
+func atKeepLevels(t *testing.T, test func(t *testing.T, level uint32)) {
+	for _, level := range []uint32{queue.LevelKeep, queue.LevelEnds} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { test(t, level) })
+	}
+}
 
 func unmatchedOf(t require.TestingT, m *queuetest.Machine) (list []queue.Address) {
 	for from := queue.Address(1); from != 0; {
@@ -73,154 +81,172 @@ func TestAnUnmatchedMessageStaysForItsTime(t *testing.T) {
 }
 
 func TestALaterGroupGetsUnmatchedMessages(t *testing.T) {
-	for _, filter := range []queue.Filter{ofType("b"), ""} {
-		m := shardAt(t, queue.LevelKeep, queue.QueueOptions{})
-		subscribe(t, m, t0, ofType("a"))
-		put(m, t0, typed("b")...)
-		settle(t, m, t0+queue.Hour)
-		late := subscribe(t, m, t0+queue.Hour, filter)
-		settle(t, m, t0+2*queue.Day)
-		require.Equal(t, []queue.Address{1}, waiting(t, m, late))
-		require.Zero(t, m.Meta().UnmatchedKept)
-		require.Zero(t, m.Meta().Unmatched)
-		m.RequireSame()
-	}
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		for _, filter := range []queue.Filter{ofType("b"), ""} {
+			m := shardAt(t, level, queue.QueueOptions{})
+			subscribe(t, m, t0, ofType("a"))
+			put(m, t0, typed("b")...)
+			settle(t, m, t0+queue.Hour)
+			late := subscribe(t, m, t0+queue.Hour, filter)
+			settle(t, m, t0+2*queue.Day)
+			require.Equal(t, []queue.Address{1}, waiting(t, m, late))
+			require.Zero(t, m.Meta().UnmatchedKept)
+			require.Zero(t, m.Meta().Unmatched)
+			m.RequireSame()
+		}
+	})
 }
 
 func TestTheBoundOfBytesSparesABacklog(t *testing.T) {
-	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{KeepUnmatchedBytes: 2 * typedCharge})
-	put(m, t0, typed("bbb")...)
-	const created = t0 + 2*queue.Day
-	subscribe(t, m, created, ofType("a"))
-	put(m, created+1, typed("bbbb")...)
-	settle(t, m, created+queue.Day-1)
-	require.Equal(t, []queue.Address{1, 2, 3, 6, 7}, unmatchedOf(t, m))
-	settle(t, m, created+queue.Day)
-	require.Equal(t, []queue.Address{6, 7}, unmatchedOf(t, m))
-	require.EqualValues(t, 2, m.Meta().Counters.Messages)
-	m.RequireSame()
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		m := shardAt(t, level, queue.QueueOptions{KeepUnmatchedBytes: 2 * typedCharge})
+		put(m, t0, typed("bbb")...)
+		const created = t0 + 2*queue.Day
+		subscribe(t, m, created, ofType("a"))
+		put(m, created+1, typed("bbbb")...)
+		settle(t, m, created+queue.Day-1)
+		require.Equal(t, []queue.Address{1, 2, 3, 6, 7}, unmatchedOf(t, m))
+		settle(t, m, created+queue.Day)
+		require.Equal(t, []queue.Address{6, 7}, unmatchedOf(t, m))
+		require.EqualValues(t, 2, m.Meta().Counters.Messages)
+		m.RequireSame()
+	})
 }
 
 func TestTheBoundOfBytesHoldsWithoutAHousekeeper(t *testing.T) {
-	skipIfShort(t)
-	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{KeepUnmatchedBytes: 1 << 20})
-	subscribe(t, m, t0, ofType("a"))
-	for range 30 {
-		require.Equal(t, code.OK, put(m, t0, queue.Message{Body: make([]byte, 1<<20)}).Code)
-		require.LessOrEqual(t, m.Meta().Counters.Bytes, uint64(11<<20))
-	}
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		skipIfShort(t)
+		m := shardAt(t, level, queue.QueueOptions{KeepUnmatchedBytes: 1 << 20})
+		subscribe(t, m, t0, ofType("a"))
+		for range 30 {
+			require.Equal(t, code.OK, put(m, t0, queue.Message{Body: make([]byte, 1<<20)}).Code)
+			require.LessOrEqual(t, m.Meta().Counters.Bytes, uint64(11<<20))
+		}
+	})
 }
 
 func TestUnmatchedMessagesGiveWayToALimit(t *testing.T) {
-	for _, overflow := range []queue.Overflow{queue.OverflowReject, queue.OverflowDropOldest} {
-		m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 10, Overflow: overflow})
-		g := subscribe(t, m, t0, ofType("a"))
-		publish := func(letters string) {
-			r := m.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{{Atomic: true, Messages: typed(letters)}}})
-			require.Equal(t, code.OK, r.Publishes[0].Code)
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		for _, overflow := range []queue.Overflow{queue.OverflowReject, queue.OverflowDropOldest} {
+			m := shardAt(t, level, queue.QueueOptions{MaxMessages: 10, Overflow: overflow})
+			g := subscribe(t, m, t0, ofType("a"))
+			publish := func(letters string) {
+				r := m.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{{Atomic: true, Messages: typed(letters)}}})
+				require.Equal(t, code.OK, r.Publishes[0].Code)
+			}
+			publish("aaaaa")
+			publish(strings.Repeat("b", 100) + "aa")
+			settle(t, m, t0)
+			require.Equal(t, []queue.Address{103, 104, 105}, unmatchedOf(t, m), "the newest that fit")
+			publish("aaa")
+			for range 20 {
+				publish("b")
+				require.LessOrEqual(t, m.Meta().Counters.Messages, uint64(11))
+			}
+			require.Equal(t, []queue.Address{1, 2, 3, 4, 5, 106, 107, 108, 109, 110}, waiting(t, m, g))
+			m.RequireSame()
 		}
-		publish("aaaaa")
-		publish(strings.Repeat("b", 100) + "aa")
-		settle(t, m, t0)
-		require.Equal(t, []queue.Address{103, 104, 105}, unmatchedOf(t, m), "the newest that fit")
-		publish("aaa")
-		for range 20 {
-			publish("b")
-			require.LessOrEqual(t, m.Meta().Counters.Messages, uint64(11))
-		}
-		require.Equal(t, []queue.Address{1, 2, 3, 4, 5, 106, 107, 108, 109, 110}, waiting(t, m, g))
-		m.RequireSame()
-	}
+	})
 }
 
 func TestSkippedMessagesBecomeUnmatchedOnes(t *testing.T) {
-	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 3, KeepUnmatchedBytes: 1})
-	put(m, t0, typed("bbb")...)
-	create(t, m, "latest", queue.Start{Kind: queue.StartLatest})
-	subscribe(t, m, t0, ofType("a"))
-	for range 2 {
-		require.Equal(t, code.OK, put(m, t0, typed("a")...).Code)
-	}
-	settle(t, m, afterSetUp)
-	require.Equal(t, []queue.Address{3}, unmatchedOf(t, m))
-	m.RequireSame()
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		m := shardAt(t, level, queue.QueueOptions{MaxMessages: 3, KeepUnmatchedBytes: 1})
+		put(m, t0, typed("bbb")...)
+		create(t, m, "latest", queue.Start{Kind: queue.StartLatest})
+		subscribe(t, m, t0, ofType("a"))
+		for range 2 {
+			require.Equal(t, code.OK, put(m, t0, typed("a")...).Code)
+		}
+		settle(t, m, afterSetUp)
+		require.Equal(t, []queue.Address{3}, unmatchedOf(t, m))
+		m.RequireSame()
+	})
 }
 
 func TestOnlyStoredMessagesEvict(t *testing.T) {
-	for overflow, whole := range map[queue.Overflow]bool{queue.OverflowReject: false, queue.OverflowDropOldest: true} {
-		m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 21, Overflow: overflow})
-		subscribe(t, m, t0, ofType("a"))
-		put(m, t0, typed(strings.Repeat("b", 21))...)
-		for n, want := range map[int]code.Code{22: code.QueueFull, 1: code.OK} {
-			p := queue.Publish{Whole: whole, Atomic: true, Messages: typed(strings.Repeat("a", n))}
-			require.Equal(t, want, publishTogether(m, t0, p)[0].Code)
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		for overflow, whole := range map[queue.Overflow]bool{queue.OverflowReject: false, queue.OverflowDropOldest: true} {
+			m := shardAt(t, level, queue.QueueOptions{MaxMessages: 21, Overflow: overflow})
+			subscribe(t, m, t0, ofType("a"))
+			put(m, t0, typed(strings.Repeat("b", 21))...)
+			for n, want := range map[int]code.Code{22: code.QueueFull, 1: code.OK} {
+				p := queue.Publish{Whole: whole, Atomic: true, Messages: typed(strings.Repeat("a", n))}
+				require.Equal(t, want, publishTogether(m, t0, p)[0].Code)
+			}
+			settle(t, m, t0)
+			require.Len(t, unmatchedOf(t, m), 20)
+			m.RequireSame()
 		}
-		settle(t, m, t0)
-		require.Len(t, unmatchedOf(t, m), 20)
-		m.RequireSame()
-	}
+	})
 }
 
 func TestNoFilterEndsADeadLetter(t *testing.T) {
-	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 2, KeepUnmatchedBytes: 1})
-	subscribe(t, m, t0, ofType("a"))
-	letters := typed("bbb")
-	for i := range letters {
-		letters[i].Seq = queue.Seq(i + 1)
-	}
-	outbox := queue.Producer{Kind: queue.ProducerOutbox, ID: 1, Sub: 1}
-	r := m.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{{Producer: outbox, Messages: letters}}})
-	require.Equal(t, code.QueueFull, r.Publishes[0].Messages[2].Code, "the third waits in its own queue")
-	put(m, t0, typed("b")...)
-	m.Do(&queue.Retention{Stamp: t0, Unmatched: &queue.UnmatchedChange{}})
-	settle(t, m, t0+3*queue.Day)
-	require.Equal(t, []queue.Address{1, 2}, unmatchedOf(t, m))
-	m.Do(&queue.Retention{Stamp: t0, Remove: []queue.Address{1}})
-	require.Equal(t, queue.UnmatchedCounts{Letters: 1}, m.Meta().UnmatchedKept)
-	m.RequireSame()
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		m := shardAt(t, level, queue.QueueOptions{MaxMessages: 2, KeepUnmatchedBytes: 1})
+		subscribe(t, m, t0, ofType("a"))
+		letters := typed("bbb")
+		for i := range letters {
+			letters[i].Seq = queue.Seq(i + 1)
+		}
+		outbox := queue.Producer{Kind: queue.ProducerOutbox, ID: 1, Sub: 1}
+		r := m.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{{Producer: outbox, Messages: letters}}})
+		require.Equal(t, code.QueueFull, r.Publishes[0].Messages[2].Code, "the third waits in its own queue")
+		put(m, t0, typed("b")...)
+		m.Do(&queue.Retention{Stamp: t0, Unmatched: &queue.UnmatchedChange{}})
+		settle(t, m, t0+3*queue.Day)
+		require.Equal(t, []queue.Address{1, 2}, unmatchedOf(t, m))
+		m.Do(&queue.Retention{Stamp: t0, Remove: []queue.Address{1}})
+		require.Equal(t, queue.UnmatchedCounts{Letters: 1}, m.Meta().UnmatchedKept)
+		m.RequireSame()
+	})
 }
 
 func TestARecoveredMessageIsWhole(t *testing.T) {
-	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{DedupMs: queue.Day})
-	g, other := subscribe(t, m, t0, ofType("a")), subscribe(t, m, t0, ofType("a"))
-	list := typed("bcb")
-	list[0].Key, list[0].Body, list[0].DedupID, list[0].Priority = []byte("k"), []byte("body"), []byte("id"), 3
-	list[0].VisibleAt, list[0].ExpiresAt, list[2].ExpiresAt = t0+queue.Hour, t0+2*queue.Hour, t0+5000
-	put(m, t0, list...)
-	want, _, _ := m.Message(1)
-	require.Empty(t, recoverFor(m, t0, g))
-	refilter(m, g, ofType("b"))
-	refilter(m, other, ofType("b"))
-	latest := create(t, m, "latest", queue.Start{Kind: queue.StartLatest})
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		m := shardAt(t, level, queue.QueueOptions{DedupMs: queue.Day})
+		g, other := subscribe(t, m, t0, ofType("a")), subscribe(t, m, t0, ofType("a"))
+		list := typed("bcb")
+		list[0].Key, list[0].Body, list[0].DedupID, list[0].Priority = []byte("k"), []byte("body"), []byte("id"), 3
+		list[0].VisibleAt, list[0].ExpiresAt, list[2].ExpiresAt = t0+queue.Hour, t0+2*queue.Hour, t0+5000
+		put(m, t0, list...)
+		want, _, _ := m.Message(1)
+		require.Empty(t, recoverFor(m, t0, g))
+		refilter(m, g, ofType("b"))
+		refilter(m, other, ofType("b"))
+		latest := create(t, m, "latest", queue.Start{Kind: queue.StartLatest})
 
-	require.Equal(t, []queue.Address{4, 5}, recoverFor(m, t0+1000, g))
-	require.Empty(t, recoverFor(m, t0+1000, g), "a repeat")
-	got, _, _ := m.Message(4)
-	want.Address, want.Stamp = 4, t0+1000
-	require.Equal(t, want, got)
-	got, _, _ = m.Message(5)
-	require.Equal(t, t0+6000, got.ExpiresAt)
-	require.Equal(t, []queue.Address{4, 5}, waiting(t, m, g))
-	require.Equal(t, []queue.Address{4, 5}, waiting(t, m, other))
-	require.Empty(t, waiting(t, m, latest))
-	require.Equal(t, []queue.Address{2}, unmatchedOf(t, m))
-	require.True(t, put(m, t0+1000, list[0]).Duplicate)
-	require.Equal(t, code.UnknownGroup,
-		m.Do(&queue.Retention{Stamp: t0, Unmatched: &queue.UnmatchedChange{Group: 9}}).Code)
-	m.RequireSame()
+		require.Equal(t, []queue.Address{4, 5}, recoverFor(m, t0+1000, g))
+		require.Empty(t, recoverFor(m, t0+1000, g), "a repeat")
+		got, _, _ := m.Message(4)
+		want.Address, want.Stamp = 4, t0+1000
+		require.Equal(t, want, got)
+		got, _, _ = m.Message(5)
+		require.Equal(t, t0+6000, got.ExpiresAt)
+		require.Equal(t, []queue.Address{4, 5}, waiting(t, m, g))
+		require.Equal(t, []queue.Address{4, 5}, waiting(t, m, other))
+		require.Empty(t, waiting(t, m, latest))
+		require.Equal(t, []queue.Address{2}, unmatchedOf(t, m))
+		require.True(t, put(m, t0+1000, list[0]).Duplicate)
+		require.Equal(t, code.UnknownGroup,
+			m.Do(&queue.Retention{Stamp: t0, Unmatched: &queue.UnmatchedChange{Group: 9}}).Code)
+		m.RequireSame()
+	})
 }
 
 func TestAPublishGetsThroughOnceItsFilterIsRight(t *testing.T) {
-	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{})
-	g, message := subscribe(t, m, t0, ofType("a")), typed("b")[0]
-	message.DedupID = []byte("id")
-	put(m, t0, message)
-	require.True(t, put(m, t0, message).Duplicate)
-	refilter(m, g, ofType("b"))
-	require.False(t, put(m, t0, message).Duplicate)
-	require.True(t, put(m, t0, message).Duplicate)
-	require.Equal(t, []queue.Address{2}, waiting(t, m, g))
-	m.RequireSame()
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		m := shardAt(t, level, queue.QueueOptions{})
+		g, message := subscribe(t, m, t0, ofType("a")), typed("b")[0]
+		message.DedupID = []byte("id")
+		put(m, t0, message)
+		require.True(t, put(m, t0, message).Duplicate)
+		refilter(m, g, ofType("b"))
+		require.False(t, put(m, t0, message).Duplicate)
+		require.True(t, put(m, t0, message).Duplicate)
+		require.Equal(t, []queue.Address{2}, waiting(t, m, g))
+		m.RequireSame()
+	})
 }
 
 func TestUnmatchedMessagesOutlastARestore(t *testing.T) {
@@ -255,25 +281,27 @@ func TestKeepingNeedsItsLevel(t *testing.T) {
 }
 
 func TestAResetReplaysNoLetterOfAnotherGroup(t *testing.T) {
-	for mode, later := range map[queue.Mode][]queue.Address{queue.ModeLog: {1}, queue.ModeWork: {1, 2}} {
-		m := shardAt(t, queue.LevelKeep, queue.QueueOptions{Mode: mode})
-		origin := subscribe(t, m, t0, ofType("b"))
-		want := map[queue.GroupID][]queue.Address{origin: {2}, subscribe(t, m, t0, ""): {1},
-			subscribe(t, m, t0, ofType("a")): {1}}
-		put(m, t0, typed("a")...)
-		returnTo(m, t0, origin, typed("a")...)
-		for id := range want {
-			m.Do(&queue.Group{Stamp: t0, Op: queue.GroupReset, ID: id, ExpectedEpoch: 1})
-		}
-		want[subscribe(t, m, t0, "")] = later
-		for range 2 { // as a home sees it, and after the sift
-			for id, list := range want {
-				require.Equal(t, list, waiting(t, m, id), "group %d", id)
+	atKeepLevels(t, func(t *testing.T, level uint32) {
+		for mode, later := range map[queue.Mode][]queue.Address{queue.ModeLog: {1}, queue.ModeWork: {1, 2}} {
+			m := shardAt(t, level, queue.QueueOptions{Mode: mode})
+			origin := subscribe(t, m, t0, ofType("b"))
+			want := map[queue.GroupID][]queue.Address{origin: {2}, subscribe(t, m, t0, ""): {1},
+				subscribe(t, m, t0, ofType("a")): {1}}
+			put(m, t0, typed("a")...)
+			returnTo(m, t0, origin, typed("a")...)
+			for id := range want {
+				m.Do(&queue.Group{Stamp: t0, Op: queue.GroupReset, ID: id, ExpectedEpoch: 1})
 			}
-			settle(t, m, t0)
+			want[subscribe(t, m, t0, "")] = later
+			for range 2 { // as a home sees it, and after the sift
+				for id, list := range want {
+					require.Equal(t, list, waiting(t, m, id), "group %d", id)
+				}
+				settle(t, m, t0)
+			}
+			m.RequireSame()
 		}
-		m.RequireSame()
-	}
+	})
 }
 
 // keepModel adds to filterModel that a message which no group has matched is kept until a group takes it.

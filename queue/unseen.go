@@ -39,5 +39,23 @@ func (t *tx) endedUnseen(a Address) bool {
 	}
 	h, err := readHead(value)
 	check(err)
-	return t.appliedLife(&h).over(t.now())
+	return t.appliedLife(&h).over(t.now()) || t.meta.FormatLevel >= LevelEnds && t.givenUp(a, value)
+}
+
+// givenUp says whether a message that nobody got is only stored until the next collection, or for a replay. No group
+// wants it then. A message that the filters have refused is not given up while the queue keeps it.
+func (t *tx) givenUp(a Address, value []byte) bool {
+	var message candidate
+	message.read(value)
+	removed, histories := false, filterHistories{r: t.r}
+	for _, g := range t.allGroups() {
+		switch {
+		case a <= g.start:
+		case t.isFinished(g, a):
+			removed = removed || !histories.of(g.id).refused(g, a, &message)
+		case g.matches(g.filterAt(a), &message):
+			return false
+		}
+	}
+	return removed || t.meta.reclaims(len(t.liveGroups())) && a > t.kept() && !t.isUnmatched(a) && t.finishedByAll(a)
 }

@@ -16,6 +16,7 @@ const (
 	metaFormat4    = 4 // in its place, once a message had a priority
 	metaFormat5    = 5 // in place of both, once filters or schedules have left a trace
 	metaFormat6    = 6 // in place of those, from LevelKeep on
+	metaFormat7    = 7 // from LevelEnds on
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -26,6 +27,7 @@ const (
 	groupFormat2    = 2 // with the epoch since which there was no reset
 	groupFormat3    = 3 // with that epoch, and what filters have done
 	groupFormat4    = 4 // as 3, of a group that has ended a delayed message early
+	groupFormat5    = 5 // as 3, with that fact, and the messages that ended unprocessed
 	retryFormat2    = 2 // with the time of the redrive
 	leaseFormat     = 1
 	leaseFormat2    = 2 // with the time of the hand-out
@@ -165,6 +167,8 @@ type metaValue struct {
 	evictedTo                      Address // above the backlog and up to here, the unmatched index has only letters
 	returnedTo                     Address // no message above has a recipient
 	tokenBuckets                   uint64  // their keys by age, so those of a deleted group too
+	aging                          unmatchedAging
+	recovered                      recoveryMarks
 	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address
 	// would walk over every parked message that was deleted since the last compaction.
 	parkedFrom Address
@@ -177,6 +181,8 @@ func (m *metaValue) format() byte {
 		return metaFormat
 	case m.FormatLevel < LevelCollect:
 		return metaFormat2
+	case m.FormatLevel >= LevelEnds:
+		return metaFormat7
 	case m.FormatLevel >= LevelKeep:
 		return metaFormat6
 	case m.Unmatched != 0 || m.keepsNewUntil != 0 || m.keptUnmatched != 0 || m.scheduleVersion != 0:
@@ -198,6 +204,14 @@ func (m *metaValue) format6() [10]*uint64 {
 	c, b := &m.UnmatchedKept, &m.backlog
 	return [...]*uint64{&c.Messages, &c.Bytes, &c.Letters, (*uint64)(&b.to), (*uint64)(&b.since), &b.charge,
 		(*uint64)(&b.evictedTo), (*uint64)(&m.evictedTo), (*uint64)(&m.returnedTo), &m.tokenBuckets}
+}
+
+// format7 does the same for metaFormat7.
+func (m *metaValue) format7() [9]*uint64 {
+	a := &m.aging
+	return [...]*uint64{(*uint64)(&a.to), (*uint64)(&a.due.VisibleAt), (*uint64)(&a.due.Address),
+		(*uint64)(&m.ReviewFrom), (*uint64)(&m.ReviewTo), &m.recovered.count, (*uint64)(&m.recovered.sweepAt),
+		&m.LostWithoutGroup, (*uint64)(&m.LostWithoutGroupAt)}
 }
 
 func (m *metaValue) encode(dst []byte) []byte {
@@ -225,6 +239,11 @@ func (m *metaValue) encode(dst []byte) []byte {
 			dst = putUint(dst, *n)
 		}
 	}
+	if format >= metaFormat7 {
+		for _, n := range m.format7() {
+			dst = putUint(dst, *n)
+		}
+	}
 	dst = putUint(dst, uint64(m.Applied))
 	dst = putUint(dst, uint64(m.Clock))
 	dst = putUint(dst, uint64(m.Last))
@@ -245,7 +264,7 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	format := formatUpTo(b, metaFormat6)
+	format := formatUpTo(b, metaFormat7)
 	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
@@ -269,6 +288,11 @@ func (m *metaValue) decode(b []byte) error {
 	}
 	if format >= metaFormat6 {
 		for _, n := range m.format6() {
+			*n = r.uint()
+		}
+	}
+	if format >= metaFormat7 {
+		for _, n := range m.format7() {
 			*n = r.uint()
 		}
 	}

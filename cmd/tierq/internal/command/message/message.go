@@ -33,12 +33,12 @@ func messageCommand(a *cli.App) *cobra.Command {
 
 func recoverCommand(a *cli.App) *cobra.Command {
 	c := bulkCommand(a, tierqv1.Act_ACT_RECOVER, "recover",
-		"deliver messages that matched no filter when they were published", "")
-	c.Long = "Deliver messages that matched no group's filter when they were published, if this group's filter\n" +
-		"matches them now. The messages get new addresses, and keep their order. Other groups whose filters\n" +
-		"match also get them. The command is safe to repeat.\n\n" +
+		"deliver stored messages that the group's earlier filter has skipped", "")
+	c.Long = "Deliver stored messages that the group's earlier filter has skipped, if its filter matches them now.\n" +
+		"The messages get new addresses, and keep their order. A message that matched no group's filter also\n" +
+		"goes to other groups whose filters match it now. The command is safe to repeat.\n\n" +
 		"Select messages with --all, with filter flags, or by address, each as ADDRESS or PARTITION:ADDRESS."
-	c.Flag("all").Usage = "select all unmatched messages that the group's filter now matches"
+	c.Flag("all").Usage = "select all skipped messages that the group's filter now matches"
 	for _, name := range []string{"take-held", "state", "reason", "consumer"} {
 		c.Flag(name).Hidden = true
 	}
@@ -145,6 +145,10 @@ func runBulk(ctx context.Context, a *cli.App, calls []*tierqv1.ActOnMessagesRequ
 	}
 	if err == nil {
 		defer noteMovedAfterBulk(ctx, a, calls, sum.Matched)
+	}
+	if err == nil && sum.Matched == 0 && first.Act == tierqv1.Act_ACT_RECOVER {
+		defer a.Note("nothing to recover: correct the group's filter first. A skipped message can be recovered once, " +
+			"and only while it is stored; a work queue deletes it when the groups that it matched have finished it")
 	}
 	t := cli.NewTable("MATCHED", "CHANGED", "HELD")
 	t.Terminal = &cli.TerminalView{Headers: map[string]string{"HELD": "LEASED"}}
