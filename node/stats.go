@@ -60,6 +60,8 @@ type PartitionStats struct {
 	UnmatchedKept uint64 `json:"unmatched_kept,omitempty"`
 	Schedules     uint64 `json:"schedules,omitempty"`
 	ScheduleFault string `json:"schedule_fault,omitempty"`
+	// LostWithoutGroup is that of queue.Meta.
+	LostWithoutGroup uint64 `json:"lost_without_group,omitempty"`
 }
 
 // GroupStats is one group; what is known at its home only is 0 elsewhere.
@@ -165,7 +167,7 @@ func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
 	p.FillRatio = partition.FillRatio(meta.Options, meta.WantedCounters())
-	p.UnmatchedKept = meta.UnmatchedKept.Total()
+	p.UnmatchedKept, p.LostWithoutGroup = meta.UnmatchedKept.Total(), meta.LostWithoutGroup
 	p.Unmatched, p.Schedules, p.ScheduleFault = meta.Unmatched, meta.Schedules, part.ScheduleFault()
 	atHome := part.HomeStats()
 	for _, g := range groups {
@@ -341,6 +343,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descScheduleStuck
 	ch <- descQuarantined
 	ch <- descUndecided
+	describeEnds(ch)
 }
 
 // Collect implements prometheus.Collector.
@@ -416,6 +419,7 @@ func (c collector) collectPartitions(ch chan<- prometheus.Metric) {
 		gauge(descBytes, float64(p.Counters.Bytes), name, part)
 		gauge(descFill, p.FillRatio, name, part)
 		collectDispatch(ch, &p, name, part, p.LeaderHost == n.id)
+		collectEnds(ch, &p, name, part)
 		for _, g := range p.Groups {
 			ch <- prometheus.MustNewConstMetric(descDeadTotal, prometheus.CounterValue, float64(g.Counters.DeadTotal),
 				name, part, g.Name)

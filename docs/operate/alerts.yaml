@@ -223,6 +223,25 @@ groups:
         annotations:
           summary: "Dead letters of group {{ $labels.group }} of queue {{ $labels.queue }} cannot move to their DLQ."
           runbook_url: docs/operate/runbook.md#rb-14
+      - alert: TierQMessagesUnprocessed
+        expr: |
+          sum by (queue, group, end) (
+            max by (queue, partition, group, end) (tierq_group_ended_total{end=~"expired|dropped"})
+            - min_over_time(
+              max by (queue, partition, group, end) (tierq_group_ended_total{end=~"expired|dropped"})[10m:15s])
+          ) > 0
+          or sum by (queue) (
+            max by (queue, partition) (tierq_partition_lost_without_group_total)
+            - min_over_time(max by (queue, partition) (tierq_partition_lost_without_group_total)[10m:15s])
+          ) > 0
+          or sum by (queue) (
+            max by (queue, partition) (tierq_partition_unmatched_total)
+            - min_over_time(max by (queue, partition) (tierq_partition_unmatched_total)[10m:15s])
+          ) > 0
+        labels: {severity: warn}
+        annotations:
+          summary: "Messages of queue {{ $labels.queue }} have ended without being processed."
+          runbook_url: docs/operate/runbook.md#rb-26
       - alert: TierQGrowthStandsStill
         expr: max by (queue, phase) (tierq_queue_growing_seconds) > 300
         labels: {severity: warn}

@@ -326,7 +326,7 @@ func (s adminService) ExplainGroup(ctx context.Context, req *connect.Request[tie
 			HomeHost: e.HomeHost, Epoch: uint64(e.Group.Epoch), HomeState: e.HomeState, Ready: uint64(e.Ready), InFlight: uint64(e.InFlight),
 			MaxInFlight: uint64(e.Group.Config.MaxInFlight), Retrying: uint64(e.Retrying), BlockedKeys: uint64(e.BlockedKeys), BlockedMessages: uint64(e.Blocked),
 			Unresolved: uint64(e.Unresolved), WaitingReceives: uint64(e.Waiting), Unfinished: e.Group.Counters.Unfinished, Dead: e.Group.Counters.Dead,
-			Partition: m.GetPartition(), Account: route.ProtoAccount(e.Account),
+			Partition: m.GetPartition(), Account: route.ProtoAccount(e.Account), Ends: route.ProtoEnds(&e.Group.Counters),
 		}, err
 	})
 }

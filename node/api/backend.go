@@ -138,6 +138,8 @@ type PartitionInfo struct {
 	ClockAheadMs    uint64
 
 	ScheduleWarnings []*tierqv1.ScheduleWarning
+	LostWithoutGroup uint64
+	LostLately       bool
 }
 
 // ReplicaInfo is one member of a shard.
@@ -202,6 +204,8 @@ type GroupInfo struct {
 	OldestAge time.Duration
 	// Account is nil if the state could not be read.
 	Account *queue.Account
+	// LostLately is as in tierqv1.Group.
+	LostLately bool
 }
 
 // Receive asks a group's home for messages. Lease is nil for the group's own.

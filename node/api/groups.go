@@ -296,5 +296,6 @@ func protoGroup(g GroupInfo) *tierqv1.Group {
 		RedrivenTotal: g.Counters.Redriven, OldestAddress: uint64(g.Oldest), OldestAgeMs: uint64(g.OldestAge.Milliseconds()),
 		Exports: g.Exports, Parked: protoParked(g.Parked), Account: route.ProtoAccount(g.Account),
 		Skipped: g.Counters.Skipped, Sifting: g.Unsifted != 0,
+		Ends: route.ProtoEnds(&g.Counters), LostLately: g.LostLately,
 	}
 }

@@ -346,6 +346,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 			Unmatched: p.Unmatched, UnmatchedLately: p.UnmatchedLately, ScheduleFault: p.ScheduleFault,
 			UnmatchedKept: p.UnmatchedKept,
 			ClockAheadMs:  p.ClockAheadMs, ScheduleWarnings: p.ScheduleWarnings,
+			LostWithoutGroup: p.LostWithoutGroup, LostLately: p.LostLately,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

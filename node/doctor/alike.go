@@ -27,7 +27,7 @@ func AppendTraits(b []byte, q *tierqv1.Queue, groups []*tierqv1.Group) []byte {
 	b = append(b, byte(o.GetMode()), byte(o.GetDurability()), bits(o.GetPaused(), q.Replicas == 1))
 	for _, p := range q.Partitions {
 		b = append(b, byte(len(p.Replicas)),
-			bits(p.Full != "", p.UnmatchedLately, p.UnmatchedKept > 0, p.ClockAheadMs != 0))
+			bits(p.Full != "", p.UnmatchedLately, p.UnmatchedKept > 0, p.ClockAheadMs != 0, p.LostLately))
 		for _, w := range p.ScheduleWarnings {
 			b = append(b, w.Kind...)
 		}
@@ -38,7 +38,7 @@ func AppendTraits(b []byte, q *tierqv1.Queue, groups []*tierqv1.Group) []byte {
 	for _, g := range groups {
 		b = append(binary.AppendUvarint(b, uint64(len(g.Partitions))), bits(
 			g.Name == defaultGroup, hasSettled(g), g.Unfinished > 0, g.Unfinished >= unreadBacklog, g.Dead > 0,
-			g.GetConfig().GetPaused(), g.Retrying > g.Unfinished, g.GetAccount().GetLookAheadFull()))
+			g.GetConfig().GetPaused(), g.Retrying > g.Unfinished, g.GetAccount().GetLookAheadFull()), bits(g.LostLately))
 	}
 	return b
 }

@@ -89,6 +89,7 @@ const (
 	scheduleSkipping
 	scheduleLegacy
 	zonesOld
+	messagesLost
 	messagesUnmatched
 	deadLetterLoop
 	lettersParked
@@ -676,6 +677,13 @@ var problems = [problemCount]description{
 		remedy: "Runs are early or late if their zone has changed its rules. Upgrade TierQ, or update tzdata on each " +
 			"full host and restart the host, and check the next runs in `tierq schedule list QUEUE`; see RB-15 of " +
 			"the runbook.",
+	},
+	messagesLost: {
+		check: "unprocessed", result: Warn,
+		one:  "messages of queue {it} have expired or were dropped before they were processed",
+		many: "messages of {n} queues have expired or were dropped before they were processed",
+		remedy: "These messages are gone, and `tierq group lag QUEUE` shows which group is behind. Add consumers, " +
+			"or raise the queue's time to live or its limits; see RB-26 of the runbook.",
 	},
 	messagesUnmatched: {
 		check: "unmatched", result: Warn,

@@ -26,6 +26,7 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 			e.copies(s, p)
 		}
 	}
+	e.unprocessed(tenant, q, groups)
 	e.unmatched(tenant, q, groups)
 	worked := slices.ContainsFunc(groups, hasSettled)
 	for _, g := range groups {

@@ -40,6 +40,9 @@ func (a actor) steerFilter() {
 	a.finish("Create the group")
 	has(awkward, "type=refund")
 	a.See(groups, awkward+" or type=refund; 1 skipped")
+	for column, n := range map[string]string{"Stored": "2", "Skipped": "1", "Unfinished": "1", "Expired": "0"} {
+		a.SeeCell("Outcomes", "picky", column, n)
+	}
 	a.Click(groups+" tr:last-child", "Configure")
 	a.Fill("dialog", "Max attempts", "3")
 	a.finish("Save the options")

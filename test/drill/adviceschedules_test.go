@@ -24,6 +24,7 @@ func adviseOnSchedules(a *advising) {
 		stagedLook{"zonesOld: schedule list", warns(tierqv1.ScheduleWarningOldZones)},
 		stagedLook{"messagesUnmatched: group list, queues.go unmatched: group list",
 			func(r *examined) { r.p.UnmatchedLately = true }},
+		stagedLook{"messagesLost: group lag", func(r *examined) { r.g.LostLately = true }},
 		stagedLook{"scheduleStuck: schedule list", func(r *examined) { r.p.ScheduleFault = "refused" }},
 	)
 	a.do("tierq schedule put $Q leap --cron '0 0 29 2 *' --paused")

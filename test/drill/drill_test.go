@@ -87,6 +87,7 @@ var drills = []drill{
 	{"RB-23", []string{"look", "thaw", "over"}, drillHangingDisk, long, ""},
 	{"RB-24", []string{"look", "route", "over"}, drillCutLink, long, ""},
 	{"RB-25", []string{"look", "token", "run", "over"}, drillBackupOverdue, long, ""},
+	{"RB-26", []string{"look", "refuse", "over"}, drillUnprocessed, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are

@@ -185,6 +185,7 @@ func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time
 	f.UnmatchedKept = f.stored.UnmatchedKept
 	f.Unmatched, f.UnmatchedLately, f.ScheduleFault = f.stored.Unmatched, replica.UnmatchedLately, replica.ScheduleFault
 	f.ClockAheadMs, f.ScheduleWarnings = replica.ClockAheadMs, replica.ScheduleWarnings
+	f.LostWithoutGroup, f.LostLately = f.stored.LostWithoutGroup, replica.LostLately
 	if len(f.stored.Groups) == 0 {
 		f.oldest = replica.Live[0].OldestAgeMs
 	}
@@ -193,7 +194,7 @@ func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time
 		g, live := &f.groups[i], replica.Live[i]
 		g.Group, g.oldestKnown = proto.CloneOf(stored), live.OldestAgeMs != nil
 		g.Queue, g.OldestAgeMs, g.OldestAddress = queue, live.GetOldestAgeMs(), live.OldestAddress
-		g.Account, g.InFlight = live.Account, live.Account.GetInFlight()
+		g.Account, g.InFlight, g.LostLately = live.Account, live.Account.GetInFlight(), live.LostLately
 		fromHome(g)
 		g.Account = route.FitAccount(g.Account, g.Group)
 	}

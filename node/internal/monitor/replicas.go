@@ -27,6 +27,9 @@ type replicaCache struct {
 	view   *catalog.View // names the homes' hosts
 	stored *surveyv1.Stored
 	oldest []*oldest // as Replica.live
+	// When the partition, and each of stored.Groups, last lost a message.
+	lostAt       queue.Stamp
+	groupsLostAt []queue.Stamp
 }
 
 // replicas reports on those of the shards that have a full replica here. It takes the cache of the last report, which
@@ -102,12 +105,14 @@ func (c *replicaCache) refreshed(part *partition.Partition, v *catalog.View, d d
 	stored := &surveyv1.Stored{
 		Applied: uint64(f.Meta.Applied), Messages: sums.Messages, Bytes: sums.Bytes, Delayed: sums.Delayed,
 		Published: sums.Published, Full: f.Full, Unmatched: f.Meta.Unmatched, Schedules: f.Meta.Schedules,
-		UnmatchedKept: f.Meta.UnmatchedKept.Total(),
+		UnmatchedKept: f.Meta.UnmatchedKept.Total(), LostWithoutGroup: f.Meta.LostWithoutGroup,
 	}
+	c = &replicaCache{part: part, view: v, stored: stored, oldest: followOldest(known, f)}
+	c.lostAt = f.Meta.LostWithoutGroupAt
 	for _, g := range f.Groups {
-		stored.Groups = append(stored.Groups, trimmed(g.Proto(), d))
+		stored.Groups, c.groupsLostAt = append(stored.Groups, trimmed(g.Proto(), d)), append(c.groupsLostAt, g.LostAt)
 	}
-	return &replicaCache{part: part, view: v, stored: stored, oldest: followOldest(known, f)}
+	return c
 }
 
 // trimmed keeps what the loads, the rates and the doctor read of a group.
@@ -116,12 +121,16 @@ func trimmed(g *tierqv1.Group, d depth) *tierqv1.Group {
 		return g
 	}
 	c := g.Config
+	var lost *tierqv1.GroupEnds
+	if g.Expired > 0 {
+		lost = &tierqv1.GroupEnds{Expired: g.Ends.Expired, Dropped: g.Ends.Dropped}
+	}
 	return &tierqv1.Group{
 		Name: g.Name, Id: g.Id, Partition: g.Partition, HomeHost: g.HomeHost, Unfinished: g.Unfinished, Acked: g.Acked,
 		Dead: g.Dead, Retrying: g.Retrying, RetriesTotal: g.RetriesTotal, DeadTotal: g.DeadTotal, Exports: g.Exports,
 		Config: &tierqv1.GroupConfig{MaxInFlight: c.MaxInFlight, Paused: c.Paused, DeadLetterQueue: c.DeadLetterQueue},
 
-		Exported: g.Exported,
+		Exported: g.Exported, Ends: lost,
 	}
 }
 
@@ -137,9 +146,11 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 	}
 	r.UnmatchedLately, r.ScheduleFault = c.part.UnmatchedLately(), c.part.ScheduleFault()
 	r.ClockAheadMs, r.ScheduleWarnings = c.part.ClockAheadMs(), c.part.ScheduleWarnings()
+	r.LostLately = c.part.Lately(c.lostAt)
 	presences := c.part.Presences()
 	for i, g := range c.stored.Groups {
 		live, p := r.Live[i], presences[queue.GroupID(g.Id)]
+		live.LostLately = c.part.Lately(c.groupsLostAt[i])
 		if d == detailed || p.Stalled {
 			live.Account = accountOf(c.part, queue.GroupID(g.Id))
 		}

@@ -53,15 +53,16 @@ type shelvedPart struct {
 
 func newShelvedPart(r *surveyv1.Replica, at time.Time) shelvedPart {
 	p := shelvedPart{at: at, applied: r.Stored.Applied}
-	p.doubtful = r.Standing != nil || r.UnmatchedLately || r.ClockAheadMs != 0 || len(r.ScheduleWarnings) > 0
+	p.doubtful = r.Standing != nil || r.UnmatchedLately || r.LostLately || r.ClockAheadMs != 0 ||
+		len(r.ScheduleWarnings) > 0
 	for i, live := range r.Live {
 		unfinished := r.Stored.Messages
 		if len(r.Stored.Groups) > 0 {
 			unfinished = r.Stored.Groups[i].Unfinished
 		}
 		// Without an oldest message, a delayed one may come due.
-		p.doubtful = p.doubtful || live.OldestAgeMs == nil || unfinished > 0 && *live.OldestAgeMs == 0
-		r.Live[i] = &surveyv1.Live{OldestAgeMs: live.OldestAgeMs, Account: live.Account}
+		p.doubtful = p.doubtful || live.LostLately || live.OldestAgeMs == nil || unfinished > 0 && *live.OldestAgeMs == 0
+		r.Live[i] = &surveyv1.Live{OldestAgeMs: live.OldestAgeMs, Account: live.Account, LostLately: live.LostLately}
 	}
 	var err error
 	if p.replica, err = proto.Marshal(r); err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -299,11 +300,10 @@ func (x *explainer) whole() error {
 	}
 	switch parked := x.grants.Parked(x.p.ParkedExport(x.group.ID)); {
 	case c.Unfinished == 0 && parked != nil:
-		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does "+
+		x.say("dead-letters-parked", "nothing is left but %d dead letters, which dead-letter queue %s does "+
 			"not accept: %s", x.group.Exports, parked.Queue, parked.Text)
 	case c.Unfinished == 0:
-		x.say("idle", "everything is finished: %d acked, %d dead, %d moved to a dead-letter queue",
-			c.Acked, c.Dead, c.Exported)
+		x.say("idle", "%s", route.IdleText(route.ProtoEnds(c)))
 	case a.Ready > 0 && a.Throttled == a.Ready:
 		return x.allThrottled()
 	case a.Ready > 0 && s.NoisyKeys > 0:

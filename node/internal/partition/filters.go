@@ -11,17 +11,17 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// unmatchedLatelyMs is for how long the doctor hears of a message that no group has matched.
-const unmatchedLatelyMs = queue.Hour
+// Lately says whether something happened so recently that the doctor still hears of it. The stamp 0 means never.
+func (p *Partition) Lately(at queue.Stamp) bool { return at != 0 && p.raft.Stamp() < at+queue.Hour }
 
 // UnmatchedLately says whether the partition has lately removed a message that no group's filter matches.
-func (p *Partition) UnmatchedLately() bool {
-	at := p.reader.Meta().UnmatchedAt
-	return at != 0 && p.raft.Stamp() < at+unmatchedLatelyMs
-}
+func (p *Partition) UnmatchedLately() bool { return p.Lately(p.reader.Meta().UnmatchedAt) }
 
-// unsiftedUpTo says whether a message up to an address waits for the filter of some group.
+// unsiftedUpTo says whether a message up to an address waits for the filter of some group, or for a review.
 func (p *Partition) unsiftedUpTo(a queue.Address) bool {
+	if m := p.reader.Meta(); m.ReviewFrom < min(m.ReviewTo, a) {
+		return true
+	}
 	return slices.ContainsFunc(p.reader.Groups(), func(g queue.GroupInfo) bool {
 		return g.Unsifted != 0 && g.Unsifted <= a
 	})
@@ -47,12 +47,20 @@ func (g Group) siftForChange(ctx context.Context) error {
 
 // filtered explains a message that the group's filter keeps out; false if it does not, or nobody can tell any more.
 func (x *explainer) filtered(a queue.Address) (bool, error) {
-	kept, err := x.p.reader.Search(queue.Search{From: a, To: a, Unmatched: true, Count: true})
+	s := queue.Search{From: a, To: a, Unmatched: true, Count: true}
+	kept, err := x.p.reader.Search(s)
+	s.OrSkippedBy = x.group.ID
+	skipped, skippedErr := x.p.reader.Search(s)
+	var why string
 	if finished, _ := x.p.reader.Finished(x.group.ID, a); err == nil && kept.Matched > 0 && finished {
+		why = "no group's filter has matched it, so it is kept as unmatched: once the group's filter matches it, "
+	} else if skippedErr == nil && skipped.Matched > kept.Matched {
+		why = "an earlier filter of the group has skipped it: "
+	}
+	if why != "" {
 		q, _ := x.p.named()
-		x.say("filtered", "%s", advice.Within(advice.Named(q.Tenant), "no group's filter has matched it, so it is kept "+
-			"as unmatched: once the group's filter matches it, "+
-			advice.Command("tierq message recover %s --group %s --all", q.Name, x.group.Name)+" delivers it"))
+		x.say("filtered", "%s", advice.Within(advice.Named(q.Tenant),
+			why+advice.Command("tierq message recover %s --group %s --all", q.Name, x.group.Name)+" delivers it"))
 		return true, nil
 	}
 	filtered, err := x.p.reader.Filtered(x.group.ID, a)

@@ -164,6 +164,7 @@ func (p *Partition) Describe(info api.QueueInfo) (api.QueueInfo, error) {
 			own.UnmatchedKept = meta.UnmatchedKept.Total()
 			own.ScheduleFault, own.ClockAheadMs = p.ScheduleFault(), p.ClockAheadMs()
 			own.ScheduleWarnings = p.ScheduleWarnings()
+			own.LostWithoutGroup, own.LostLately = meta.LostWithoutGroup, p.Lately(meta.LostWithoutGroupAt)
 		}
 	}
 	return info, p.fence.or(nil)
@@ -186,6 +187,7 @@ func (p *Partition) groupInfos(queueName string, groups []queue.GroupInfo) []api
 func (p *Partition) groupInfo(queueName string, g queue.GroupInfo, stats HomeStats) api.GroupInfo {
 	info := p.storedInfo(queueName, g)
 	info.InFlight, info.Waiting, info.Parked = stats[g.ID].Leased, stats[g.ID].Waiters, p.ParkedExport(g.ID)
+	info.LostLately = p.Lately(g.LostAt)
 	if a, err := p.Account(&g, ForLists); err == nil {
 		info.Account, info.InFlight = &a, int(a.InFlight)
 	}

@@ -15,7 +15,7 @@ import (
 // sumGroup sums a group over its partitions.
 func sumGroup(parts []*tierqv1.Group) *tierqv1.Group {
 	sum := proto.Clone(parts[0]).(*tierqv1.Group)
-	sum.Partitions, sum.Account = parts, SumAccounts(parts)
+	sum.Partitions, sum.Account, sum.Ends = parts, SumAccounts(parts), sumEnds(parts)
 	for _, g := range parts[1:] {
 		sum.Unfinished += g.GetUnfinished()
 		sum.Acked += g.GetAcked()
@@ -29,6 +29,7 @@ func sumGroup(parts []*tierqv1.Group) *tierqv1.Group {
 		sum.Cancelled += g.GetCancelled()
 		sum.Skipped += g.GetSkipped()
 		sum.Sifting = sum.Sifting || g.GetSifting()
+		sum.LostLately = sum.LostLately || g.GetLostLately()
 		sum.RetriesTotal += g.GetRetriesTotal()
 		sum.DeadTotal += g.GetDeadTotal()
 		sum.RedrivenTotal += g.GetRedrivenTotal()
@@ -131,7 +132,10 @@ func MergeExplanations(parts []*tierqv1.ExplainGroupResponse) *tierqv1.ExplainGr
 		out.Unfinished += p.GetUnfinished()
 		out.Dead += p.GetDead()
 	}
-	out.Partitions, out.Account = parts, SumAccounts(parts)
+	out.Partitions, out.Account, out.Ends = parts, SumAccounts(parts), sumEnds(parts)
+	if out.Verdict == "idle" && out.Ends != nil { // All partitions are idle, and any of them may have lost messages.
+		out.Text = IdleText(out.Ends)
+	}
 	return out
 }
 

@@ -36,9 +36,20 @@ func AddStateColumns(t *cli.Table, groups []*tierqv1.Group, before ...string) {
 		t.Rows[i], accounts[i] = append(t.Rows[i], StateCells(g.Account)...), g.Account
 	}
 	AddDispatchColumns(t, accounts)
+	cli.AddColumnIfUsed(t, "EXPIRED", groups, func(g *tierqv1.Group) uint64 { return g.Ends.GetExpired() })
+	cli.AddColumnIfUsed(t, "DROPPED", groups, func(g *tierqv1.Group) uint64 { return g.Ends.GetDropped() })
 	t.Terminal = &cli.TerminalView{
 		First:   append(before, StatesInOrder...),
 		Headers: map[string]string{"RETRYING": "", "IN_BACKOFF": "RETRYING", "WAITING": "RECEIVES"},
+	}
+}
+
+// AddEndColumns appends what has become of a group's messages to a table of one row. The table has the columns DEAD
+// and UNFINISHED already, which complete the sum. An older host does not report e, and nothing is added then.
+func AddEndColumns(t *cli.Table, e *tierqv1.GroupEnds) {
+	if e != nil {
+		t.Columns = append(t.Columns, "STORED", "ACKED", "DEAD_MOVED", "EXPIRED", "DROPPED", "REMOVED", "SKIPPED")
+		t.Rows[0] = append(t.Rows[0], e.Stored, e.Acked, e.DeadMoved, e.Expired, e.Dropped, e.Removed, e.Skipped)
 	}
 }
 

@@ -305,6 +305,7 @@ type Replica struct {
 	ScheduleFault    string                `protobuf:"bytes,9,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
 	ClockAheadMs     uint64                `protobuf:"varint,10,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	ScheduleWarnings []*v1.ScheduleWarning `protobuf:"bytes,11,rep,name=schedule_warnings,json=scheduleWarnings,proto3" json:"schedule_warnings,omitempty"`
+	LostLately       bool                  `protobuf:"varint,12,opt,name=lost_lately,json=lostLately,proto3" json:"lost_lately,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -416,6 +417,13 @@ func (x *Replica) GetScheduleWarnings() []*v1.ScheduleWarning {
 	return nil
 }
 
+func (x *Replica) GetLostLately() bool {
+	if x != nil {
+		return x.LostLately
+	}
+	return false
+}
+
 type Lead struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -488,12 +496,13 @@ type Stored struct {
 	Full string `protobuf:"bytes,6,opt,name=full,proto3" json:"full,omitempty"`
 	// Without what only a home knows, and without the oldest message. A brief report has only the fields that a survey
 	// of all queues reads.
-	Groups        []*v1.Group `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
-	Unmatched     uint64      `protobuf:"varint,8,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
-	Schedules     uint64      `protobuf:"varint,9,opt,name=schedules,proto3" json:"schedules,omitempty"`
-	UnmatchedKept uint64      `protobuf:"varint,10,opt,name=unmatched_kept,json=unmatchedKept,proto3" json:"unmatched_kept,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Groups           []*v1.Group `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
+	Unmatched        uint64      `protobuf:"varint,8,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	Schedules        uint64      `protobuf:"varint,9,opt,name=schedules,proto3" json:"schedules,omitempty"`
+	UnmatchedKept    uint64      `protobuf:"varint,10,opt,name=unmatched_kept,json=unmatchedKept,proto3" json:"unmatched_kept,omitempty"`
+	LostWithoutGroup uint64      `protobuf:"varint,11,opt,name=lost_without_group,json=lostWithoutGroup,proto3" json:"lost_without_group,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Stored) Reset() {
@@ -596,6 +605,13 @@ func (x *Stored) GetUnmatchedKept() uint64 {
 	return 0
 }
 
+func (x *Stored) GetLostWithoutGroup() uint64 {
+	if x != nil {
+		return x.LostWithoutGroup
+	}
+	return 0
+}
+
 // The figures of a group that change without an entry in the log.
 type Live struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -610,7 +626,9 @@ type Live struct {
 	Parked    *v1.ParkedExport `protobuf:"bytes,6,opt,name=parked,proto3" json:"parked,omitempty"`
 	// A detailed report has the account of every group, which the home's is the best of. A brief report has it only for
 	// a group that is stalled at its home.
-	Account       *v1.GroupAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
+	Account *v1.GroupAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
+	// As in tierq.v1.Group.
+	LostLately    bool `protobuf:"varint,8,opt,name=lost_lately,json=lostLately,proto3" json:"lost_lately,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -694,6 +712,13 @@ func (x *Live) GetAccount() *v1.GroupAccount {
 	return nil
 }
 
+func (x *Live) GetLostLately() bool {
+	if x != nil {
+		return x.LostLately
+	}
+	return false
+}
+
 var File_surveyv1_survey_proto protoreflect.FileDescriptor
 
 const file_surveyv1_survey_proto_rawDesc = "" +
@@ -720,7 +745,7 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breceives\x18\x03 \x01(\x04R\breceives\x12\x1c\n" +
-	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xea\x03\n" +
+	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\x8b\x04\n" +
 	"\aReplica\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12)\n" +
 	"\x04lead\x18\x02 \x01(\v2\x15.tierq.survey.v1.LeadR\x04lead\x12/\n" +
@@ -734,12 +759,14 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x0eschedule_fault\x18\t \x01(\tR\rscheduleFault\x12$\n" +
 	"\x0eclock_ahead_ms\x18\n" +
 	" \x01(\x04R\fclockAheadMs\x12F\n" +
-	"\x11schedule_warnings\x18\v \x03(\v2\x19.tierq.v1.ScheduleWarningR\x10scheduleWarnings\"^\n" +
+	"\x11schedule_warnings\x18\v \x03(\v2\x19.tierq.v1.ScheduleWarningR\x10scheduleWarnings\x12\x1f\n" +
+	"\vlost_lately\x18\f \x01(\bR\n" +
+	"lostLately\"^\n" +
 	"\x04Lead\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fquorum_state\x18\x02 \x01(\rR\vquorumState\x12\x1f\n" +
 	"\vdata_copies\x18\x03 \x01(\rR\n" +
-	"dataCopies\"\xac\x02\n" +
+	"dataCopies\"\xda\x02\n" +
 	"\x06Stored\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -751,7 +778,8 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\tunmatched\x18\b \x01(\x04R\tunmatched\x12\x1c\n" +
 	"\tschedules\x18\t \x01(\x04R\tschedules\x12%\n" +
 	"\x0eunmatched_kept\x18\n" +
-	" \x01(\x04R\runmatchedKept\"\xb0\x02\n" +
+	" \x01(\x04R\runmatchedKept\x12,\n" +
+	"\x12lost_without_group\x18\v \x01(\x04R\x10lostWithoutGroup\"\xd1\x02\n" +
 	"\x04Live\x12'\n" +
 	"\roldest_age_ms\x18\x01 \x01(\x04H\x00R\voldestAgeMs\x88\x01\x01\x12%\n" +
 	"\x0eoldest_address\x18\x02 \x01(\x04R\roldestAddress\x12\x1b\n" +
@@ -759,7 +787,9 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x10waiting_receives\x18\x04 \x01(\x04R\x0fwaitingReceives\x12\x1c\n" +
 	"\tconsumers\x18\x05 \x03(\x06R\tconsumers\x12.\n" +
 	"\x06parked\x18\x06 \x01(\v2\x16.tierq.v1.ParkedExportR\x06parked\x120\n" +
-	"\aaccount\x18\a \x01(\v2\x16.tierq.v1.GroupAccountR\aaccountB\x10\n" +
+	"\aaccount\x18\a \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\x12\x1f\n" +
+	"\vlost_lately\x18\b \x01(\bR\n" +
+	"lostLatelyB\x10\n" +
 	"\x0e_oldest_age_ms2Z\n" +
 	"\rSurveyService\x12I\n" +
 	"\x06Report\x12\x1e.tierq.survey.v1.ReportRequest\x1a\x1f.tierq.survey.v1.ReportResponseB@Z>github.com/tierq/tierq/node/internal/monitor/surveyv1;surveyv1b\x06proto3"

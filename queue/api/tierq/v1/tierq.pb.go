@@ -845,6 +845,10 @@ type Partition struct {
 	ClockAheadMs uint64 `protobuf:"varint,15,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	// What needs attention in the partition's schedules, at most ten of each kind. Set by DescribeQueue.
 	ScheduleWarnings []*ScheduleWarning `protobuf:"bytes,21,rep,name=schedule_warnings,json=scheduleWarnings,proto3" json:"schedule_warnings,omitempty"`
+	// Set by DescribeQueue: the number of messages that a work queue has expired or dropped while it had no group, and
+	// whether that has happened within the last hour.
+	LostWithoutGroup uint64 `protobuf:"varint,22,opt,name=lost_without_group,json=lostWithoutGroup,proto3" json:"lost_without_group,omitempty"`
+	LostLately       bool   `protobuf:"varint,23,opt,name=lost_lately,json=lostLately,proto3" json:"lost_lately,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -996,6 +1000,20 @@ func (x *Partition) GetScheduleWarnings() []*ScheduleWarning {
 		return x.ScheduleWarnings
 	}
 	return nil
+}
+
+func (x *Partition) GetLostWithoutGroup() uint64 {
+	if x != nil {
+		return x.LostWithoutGroup
+	}
+	return 0
+}
+
+func (x *Partition) GetLostLately() bool {
+	if x != nil {
+		return x.LostLately
+	}
+	return false
 }
 
 type ScheduleWarning struct {
@@ -2875,9 +2893,10 @@ type Group struct {
 	// The group gets the messages above this address.
 	StartAddress uint64 `protobuf:"varint,16,opt,name=start_address,json=startAddress,proto3" json:"start_address,omitempty"`
 	Exported     uint64 `protobuf:"varint,17,opt,name=exported,proto3" json:"exported,omitempty"`
-	Expired      uint64 `protobuf:"varint,18,opt,name=expired,proto3" json:"expired,omitempty"`
-	Purged       uint64 `protobuf:"varint,19,opt,name=purged,proto3" json:"purged,omitempty"`
-	Cancelled    uint64 `protobuf:"varint,20,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// The sum of ends.expired and ends.dropped.
+	Expired   uint64 `protobuf:"varint,18,opt,name=expired,proto3" json:"expired,omitempty"`
+	Purged    uint64 `protobuf:"varint,19,opt,name=purged,proto3" json:"purged,omitempty"`
+	Cancelled uint64 `protobuf:"varint,20,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Totals since the group's creation: recorded failures, dead letters, and redriven dead letters.
 	RetriesTotal  uint64 `protobuf:"varint,21,opt,name=retries_total,json=retriesTotal,proto3" json:"retries_total,omitempty"`
 	DeadTotal     uint64 `protobuf:"varint,22,opt,name=dead_total,json=deadTotal,proto3" json:"dead_total,omitempty"`
@@ -2905,7 +2924,11 @@ type Group struct {
 	Skipped uint64 `protobuf:"varint,34,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// True if the filter has not been applied to the newest messages yet. unfinished and account still count all of those
 	// messages.
-	Sifting       bool `protobuf:"varint,35,opt,name=sifting,proto3" json:"sifting,omitempty"`
+	Sifting bool `protobuf:"varint,35,opt,name=sifting,proto3" json:"sifting,omitempty"`
+	// What has become of the group's messages. Absent in the answer of an older host.
+	Ends *GroupEnds `protobuf:"bytes,36,opt,name=ends,proto3" json:"ends,omitempty"`
+	// True if an unfinished message of the group has expired or was dropped within the last hour.
+	LostLately    bool `protobuf:"varint,37,opt,name=lost_lately,json=lostLately,proto3" json:"lost_lately,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3171,6 +3194,137 @@ func (x *Group) GetSifting() bool {
 	return false
 }
 
+func (x *Group) GetEnds() *GroupEnds {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+func (x *Group) GetLostLately() bool {
+	if x != nil {
+		return x.LostLately
+	}
+	return false
+}
+
+// GroupEnds counts a group's messages by how they ended, since the group's creation or last reset:
+// stored = acked + dead + expired + dropped + removed + skipped + unfinished.
+type GroupEnds struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The messages that the queue has stored from the group's start on.
+	Stored uint64 `protobuf:"varint,1,opt,name=stored,proto3" json:"stored,omitempty"`
+	Acked  uint64 `protobuf:"varint,2,opt,name=acked,proto3" json:"acked,omitempty"`
+	// Dead letters, including those that have moved to a dead-letter queue.
+	Dead uint64 `protobuf:"varint,3,opt,name=dead,proto3" json:"dead,omitempty"`
+	// Messages whose time to live has ended.
+	Expired uint64 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
+	// Messages that were deleted by the overflow policy drop-oldest, or by a log's retention.
+	Dropped uint64 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	// Messages that a command has ended: a purge, a removal, a move, a cancel, or a reset to a later start.
+	Removed uint64 `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	// Messages that the group's filter has excluded, or that were meant for another group.
+	Skipped    uint64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Unfinished uint64 `protobuf:"varint,8,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// The part of dead that has moved to a dead-letter queue.
+	DeadMoved     uint64 `protobuf:"varint,9,opt,name=dead_moved,json=deadMoved,proto3" json:"dead_moved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupEnds) Reset() {
+	*x = GroupEnds{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupEnds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupEnds) ProtoMessage() {}
+
+func (x *GroupEnds) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupEnds.ProtoReflect.Descriptor instead.
+func (*GroupEnds) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *GroupEnds) GetStored() uint64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetAcked() uint64 {
+	if x != nil {
+		return x.Acked
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetDead() uint64 {
+	if x != nil {
+		return x.Dead
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetRemoved() uint64 {
+	if x != nil {
+		return x.Removed
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetUnfinished() uint64 {
+	if x != nil {
+		return x.Unfinished
+	}
+	return 0
+}
+
+func (x *GroupEnds) GetDeadMoved() uint64 {
+	if x != nil {
+		return x.DeadMoved
+	}
+	return 0
+}
+
 // GroupAccount counts a group's unfinished messages by state; docs/reference/message-life.md defines the states. The
 // first five counts add up to Group.unfinished.
 type GroupAccount struct {
@@ -3201,7 +3355,7 @@ type GroupAccount struct {
 
 func (x *GroupAccount) Reset() {
 	*x = GroupAccount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3367,7 @@ func (x *GroupAccount) String() string {
 func (*GroupAccount) ProtoMessage() {}
 
 func (x *GroupAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3380,7 @@ func (x *GroupAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupAccount.ProtoReflect.Descriptor instead.
 func (*GroupAccount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GroupAccount) GetReady() uint64 {
@@ -3316,7 +3470,7 @@ type ParkedExport struct {
 
 func (x *ParkedExport) Reset() {
 	*x = ParkedExport{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3482,7 @@ func (x *ParkedExport) String() string {
 func (*ParkedExport) ProtoMessage() {}
 
 func (x *ParkedExport) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3495,7 @@ func (x *ParkedExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedExport.ProtoReflect.Descriptor instead.
 func (*ParkedExport) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ParkedExport) GetCode() uint32 {
@@ -3398,7 +3552,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3564,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3577,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Start) GetAt() string {
@@ -3464,7 +3618,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3630,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3643,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateGroupRequest) GetQueue() string {
@@ -3553,7 +3707,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3565,7 +3719,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3578,7 +3732,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -3606,7 +3760,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3618,7 +3772,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3631,7 +3785,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListGroupsRequest) GetQueue() string {
@@ -3657,7 +3811,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3823,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3836,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -3707,7 +3861,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3873,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3886,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteGroupRequest) GetQueue() string {
@@ -3773,7 +3927,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +3939,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +3952,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteGroupResponse) GetLoss() *Loss {
@@ -3821,7 +3975,7 @@ type ResetGroupRequest struct {
 
 func (x *ResetGroupRequest) Reset() {
 	*x = ResetGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3987,7 @@ func (x *ResetGroupRequest) String() string {
 func (*ResetGroupRequest) ProtoMessage() {}
 
 func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +4000,7 @@ func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResetGroupRequest) GetQueue() string {
@@ -3888,7 +4042,7 @@ type ResetGroupResponse struct {
 
 func (x *ResetGroupResponse) Reset() {
 	*x = ResetGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4054,7 @@ func (x *ResetGroupResponse) String() string {
 func (*ResetGroupResponse) ProtoMessage() {}
 
 func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4067,7 @@ func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResetGroupResponse) GetGroup() *Group {
@@ -3943,7 +4097,7 @@ type MoveGroupRequest struct {
 
 func (x *MoveGroupRequest) Reset() {
 	*x = MoveGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4109,7 @@ func (x *MoveGroupRequest) String() string {
 func (*MoveGroupRequest) ProtoMessage() {}
 
 func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4122,7 @@ func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*MoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MoveGroupRequest) GetQueue() string {
@@ -4008,7 +4162,7 @@ type MoveGroupResponse struct {
 
 func (x *MoveGroupResponse) Reset() {
 	*x = MoveGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4174,7 @@ func (x *MoveGroupResponse) String() string {
 func (*MoveGroupResponse) ProtoMessage() {}
 
 func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4187,7 @@ func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*MoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MoveGroupResponse) GetGroup() *Group {
@@ -4081,7 +4235,7 @@ type ReceiveRequest struct {
 
 func (x *ReceiveRequest) Reset() {
 	*x = ReceiveRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4247,7 @@ func (x *ReceiveRequest) String() string {
 func (*ReceiveRequest) ProtoMessage() {}
 
 func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4260,7 @@ func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveRequest.ProtoReflect.Descriptor instead.
 func (*ReceiveRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReceiveRequest) GetQueue() string {
@@ -4230,7 +4384,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4396,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4409,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Message) GetAddress() uint64 {
@@ -4383,7 +4537,7 @@ type PartitionHome struct {
 
 func (x *PartitionHome) Reset() {
 	*x = PartitionHome{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4549,7 @@ func (x *PartitionHome) String() string {
 func (*PartitionHome) ProtoMessage() {}
 
 func (x *PartitionHome) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4562,7 @@ func (x *PartitionHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionHome.ProtoReflect.Descriptor instead.
 func (*PartitionHome) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PartitionHome) GetPartition() uint32 {
@@ -4460,7 +4614,7 @@ type ReceiveResponse struct {
 
 func (x *ReceiveResponse) Reset() {
 	*x = ReceiveResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4472,7 +4626,7 @@ func (x *ReceiveResponse) String() string {
 func (*ReceiveResponse) ProtoMessage() {}
 
 func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4485,7 +4639,7 @@ func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveResponse.ProtoReflect.Descriptor instead.
 func (*ReceiveResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReceiveResponse) GetMessages() []*Message {
@@ -4556,7 +4710,7 @@ type ClaimIdleRequest struct {
 
 func (x *ClaimIdleRequest) Reset() {
 	*x = ClaimIdleRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4568,7 +4722,7 @@ func (x *ClaimIdleRequest) String() string {
 func (*ClaimIdleRequest) ProtoMessage() {}
 
 func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4581,7 +4735,7 @@ func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleRequest.ProtoReflect.Descriptor instead.
 func (*ClaimIdleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ClaimIdleRequest) GetQueue() string {
@@ -4661,7 +4815,7 @@ type ClaimIdleResponse struct {
 
 func (x *ClaimIdleResponse) Reset() {
 	*x = ClaimIdleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4827,7 @@ func (x *ClaimIdleResponse) String() string {
 func (*ClaimIdleResponse) ProtoMessage() {}
 
 func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4840,7 @@ func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleResponse.ProtoReflect.Descriptor instead.
 func (*ClaimIdleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClaimIdleResponse) GetMessages() []*Message {
@@ -4738,7 +4892,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4750,7 +4904,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4763,7 +4917,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AckRequest) GetQueue() string {
@@ -4843,7 +4997,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +5009,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +5022,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NackRequest) GetQueue() string {
@@ -4957,7 +5111,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4969,7 +5123,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4982,7 +5136,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReleaseRequest) GetQueue() string {
@@ -5081,7 +5235,7 @@ type RejectRequest struct {
 
 func (x *RejectRequest) Reset() {
 	*x = RejectRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5247,7 @@ func (x *RejectRequest) String() string {
 func (*RejectRequest) ProtoMessage() {}
 
 func (x *RejectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5260,7 @@ func (x *RejectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectRequest.ProtoReflect.Descriptor instead.
 func (*RejectRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RejectRequest) GetQueue() string {
@@ -5181,7 +5335,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5193,7 +5347,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5206,7 +5360,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ExtendRequest) GetQueue() string {
@@ -5292,7 +5446,7 @@ type SettleResult struct {
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5304,7 +5458,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5317,7 +5471,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SettleResult) GetCode() uint32 {
@@ -5399,7 +5553,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5411,7 +5565,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5424,7 +5578,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SettleResponse) GetResults() []*SettleResult {
@@ -5453,7 +5607,7 @@ type PublishStreamResponse struct {
 
 func (x *PublishStreamResponse) Reset() {
 	*x = PublishStreamResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5465,7 +5619,7 @@ func (x *PublishStreamResponse) String() string {
 func (*PublishStreamResponse) ProtoMessage() {}
 
 func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5478,7 +5632,7 @@ func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishStreamResponse.ProtoReflect.Descriptor instead.
 func (*PublishStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PublishStreamResponse) GetOutcome() isPublishStreamResponse_Outcome {
@@ -5566,7 +5720,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5732,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5745,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConsumeStart) GetQueue() string {
@@ -5693,7 +5847,7 @@ type ConsumeSettle struct {
 
 func (x *ConsumeSettle) Reset() {
 	*x = ConsumeSettle{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +5859,7 @@ func (x *ConsumeSettle) String() string {
 func (*ConsumeSettle) ProtoMessage() {}
 
 func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +5872,7 @@ func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettle.ProtoReflect.Descriptor instead.
 func (*ConsumeSettle) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConsumeSettle) GetId() uint64 {
@@ -5820,7 +5974,7 @@ type ConsumeWindow struct {
 
 func (x *ConsumeWindow) Reset() {
 	*x = ConsumeWindow{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5986,7 @@ func (x *ConsumeWindow) String() string {
 func (*ConsumeWindow) ProtoMessage() {}
 
 func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5999,7 @@ func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindow.ProtoReflect.Descriptor instead.
 func (*ConsumeWindow) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConsumeWindow) GetMessages() uint32 {
@@ -5884,7 +6038,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5896,7 +6050,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5909,7 +6063,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConsumeRequest) GetRequest() isConsumeRequest_Request {
@@ -5998,7 +6152,7 @@ type ConsumeStarted struct {
 
 func (x *ConsumeStarted) Reset() {
 	*x = ConsumeStarted{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6010,7 +6164,7 @@ func (x *ConsumeStarted) String() string {
 func (*ConsumeStarted) ProtoMessage() {}
 
 func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6023,7 +6177,7 @@ func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStarted.ProtoReflect.Descriptor instead.
 func (*ConsumeStarted) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConsumeStarted) GetWindowMessages() uint32 {
@@ -6065,7 +6219,7 @@ type ConsumeMessages struct {
 
 func (x *ConsumeMessages) Reset() {
 	*x = ConsumeMessages{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6077,7 +6231,7 @@ func (x *ConsumeMessages) String() string {
 func (*ConsumeMessages) ProtoMessage() {}
 
 func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6090,7 +6244,7 @@ func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeMessages.ProtoReflect.Descriptor instead.
 func (*ConsumeMessages) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConsumeMessages) GetMessages() []*Message {
@@ -6117,7 +6271,7 @@ type ConsumeSettled struct {
 
 func (x *ConsumeSettled) Reset() {
 	*x = ConsumeSettled{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6129,7 +6283,7 @@ func (x *ConsumeSettled) String() string {
 func (*ConsumeSettled) ProtoMessage() {}
 
 func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6142,7 +6296,7 @@ func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettled.ProtoReflect.Descriptor instead.
 func (*ConsumeSettled) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ConsumeSettled) GetId() uint64 {
@@ -6172,7 +6326,7 @@ type ConsumeWindowed struct {
 
 func (x *ConsumeWindowed) Reset() {
 	*x = ConsumeWindowed{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6184,7 +6338,7 @@ func (x *ConsumeWindowed) String() string {
 func (*ConsumeWindowed) ProtoMessage() {}
 
 func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6197,7 +6351,7 @@ func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindowed.ProtoReflect.Descriptor instead.
 func (*ConsumeWindowed) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ConsumeWindowed) GetId() uint64 {
@@ -6230,7 +6384,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6242,7 +6396,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6255,7 +6409,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ConsumeResponse) GetResponse() isConsumeResponse_Response {
@@ -6371,7 +6525,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6383,7 +6537,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6396,7 +6550,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeadLetter) GetAddress() uint64 {
@@ -6510,7 +6664,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6522,7 +6676,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6535,7 +6689,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListDeadLettersRequest) GetQueue() string {
@@ -6607,7 +6761,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6619,7 +6773,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6632,7 +6786,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -6682,7 +6836,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6694,7 +6848,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6707,7 +6861,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RedriveDeadLettersRequest) GetQueue() string {
@@ -6803,7 +6957,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6815,7 +6969,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6828,7 +6982,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -6887,7 +7041,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6899,7 +7053,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6912,7 +7066,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PurgeDeadLettersRequest) GetQueue() string {
@@ -6998,7 +7152,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7010,7 +7164,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7023,7 +7177,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PurgeDeadLettersResponse) GetPurged() uint64 {
@@ -7100,7 +7254,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7112,7 +7266,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7125,7 +7279,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Host) GetId() uint64 {
@@ -7273,7 +7427,7 @@ type PeerRelay struct {
 
 func (x *PeerRelay) Reset() {
 	*x = PeerRelay{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7285,7 +7439,7 @@ func (x *PeerRelay) String() string {
 func (*PeerRelay) ProtoMessage() {}
 
 func (x *PeerRelay) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7298,7 +7452,7 @@ func (x *PeerRelay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRelay.ProtoReflect.Descriptor instead.
 func (*PeerRelay) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PeerRelay) GetFromHost() uint64 {
@@ -7323,7 +7477,7 @@ type FleetStatusRequest struct {
 
 func (x *FleetStatusRequest) Reset() {
 	*x = FleetStatusRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7489,7 @@ func (x *FleetStatusRequest) String() string {
 func (*FleetStatusRequest) ProtoMessage() {}
 
 func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7502,7 @@ func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusRequest.ProtoReflect.Descriptor instead.
 func (*FleetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
 }
 
 type FleetStatusResponse struct {
@@ -7374,7 +7528,7 @@ type FleetStatusResponse struct {
 
 func (x *FleetStatusResponse) Reset() {
 	*x = FleetStatusResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7386,7 +7540,7 @@ func (x *FleetStatusResponse) String() string {
 func (*FleetStatusResponse) ProtoMessage() {}
 
 func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7399,7 +7553,7 @@ func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusResponse.ProtoReflect.Descriptor instead.
 func (*FleetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FleetStatusResponse) GetFleetId() string {
@@ -7493,7 +7647,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7505,7 +7659,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7518,7 +7672,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *OpenFiles) GetLimit() uint64 {
@@ -7559,7 +7713,7 @@ type ShardDigestRequest struct {
 
 func (x *ShardDigestRequest) Reset() {
 	*x = ShardDigestRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7571,7 +7725,7 @@ func (x *ShardDigestRequest) String() string {
 func (*ShardDigestRequest) ProtoMessage() {}
 
 func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7584,7 +7738,7 @@ func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestRequest.ProtoReflect.Descriptor instead.
 func (*ShardDigestRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ShardDigestRequest) GetQueue() string {
@@ -7615,7 +7769,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7627,7 +7781,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7640,7 +7794,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReplicaDigest) GetReplicaId() uint64 {
@@ -7688,7 +7842,7 @@ type ShardDigestResponse struct {
 
 func (x *ShardDigestResponse) Reset() {
 	*x = ShardDigestResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7700,7 +7854,7 @@ func (x *ShardDigestResponse) String() string {
 func (*ShardDigestResponse) ProtoMessage() {}
 
 func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7713,7 +7867,7 @@ func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestResponse.ProtoReflect.Descriptor instead.
 func (*ShardDigestResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ShardDigestResponse) GetShard() uint64 {
@@ -7744,7 +7898,7 @@ type BenchProposeRequest struct {
 
 func (x *BenchProposeRequest) Reset() {
 	*x = BenchProposeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7756,7 +7910,7 @@ func (x *BenchProposeRequest) String() string {
 func (*BenchProposeRequest) ProtoMessage() {}
 
 func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7769,7 +7923,7 @@ func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeRequest.ProtoReflect.Descriptor instead.
 func (*BenchProposeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *BenchProposeRequest) GetQueue() string {
@@ -7820,7 +7974,7 @@ type BenchProposeResponse struct {
 
 func (x *BenchProposeResponse) Reset() {
 	*x = BenchProposeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7832,7 +7986,7 @@ func (x *BenchProposeResponse) String() string {
 func (*BenchProposeResponse) ProtoMessage() {}
 
 func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7845,7 +7999,7 @@ func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeResponse.ProtoReflect.Descriptor instead.
 func (*BenchProposeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BenchProposeResponse) GetCommands() uint64 {
@@ -7900,7 +8054,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7912,7 +8066,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7925,7 +8079,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PurgeQueueRequest) GetQueue() string {
@@ -7979,7 +8133,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7991,7 +8145,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8004,7 +8158,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -8049,7 +8203,7 @@ type ConfigureQueueRequest struct {
 
 func (x *ConfigureQueueRequest) Reset() {
 	*x = ConfigureQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8061,7 +8215,7 @@ func (x *ConfigureQueueRequest) String() string {
 func (*ConfigureQueueRequest) ProtoMessage() {}
 
 func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8074,7 +8228,7 @@ func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ConfigureQueueRequest) GetQueue() string {
@@ -8109,7 +8263,7 @@ type QueueLabels struct {
 
 func (x *QueueLabels) Reset() {
 	*x = QueueLabels{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8121,7 +8275,7 @@ func (x *QueueLabels) String() string {
 func (*QueueLabels) ProtoMessage() {}
 
 func (x *QueueLabels) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8134,7 +8288,7 @@ func (x *QueueLabels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLabels.ProtoReflect.Descriptor instead.
 func (*QueueLabels) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *QueueLabels) GetLabels() map[string]string {
@@ -8162,7 +8316,7 @@ type ConfigureQueueResponse struct {
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8174,7 +8328,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8187,7 +8341,7 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
@@ -8217,7 +8371,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8229,7 +8383,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8242,7 +8396,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -8277,7 +8431,7 @@ type GrowQueueResponse struct {
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8289,7 +8443,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8302,7 +8456,7 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
@@ -8329,7 +8483,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8341,7 +8495,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8354,7 +8508,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -8373,7 +8527,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8385,7 +8539,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8398,7 +8552,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -8434,7 +8588,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8446,7 +8600,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8459,7 +8613,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Growth) GetQueue() string {
@@ -8541,7 +8695,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8707,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8720,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -8585,7 +8739,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8597,7 +8751,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8610,7 +8764,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -8629,7 +8783,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8641,7 +8795,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8654,7 +8808,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -8673,7 +8827,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8685,7 +8839,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8698,7 +8852,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -8725,7 +8879,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +8891,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +8904,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -8797,7 +8951,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8809,7 +8963,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8822,7 +8976,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -8844,7 +8998,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8856,7 +9010,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8869,7 +9023,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -8902,7 +9056,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8914,7 +9068,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8927,7 +9081,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -8949,7 +9103,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +9115,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +9128,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -9007,7 +9161,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9019,7 +9173,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9032,7 +9186,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -9056,7 +9210,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9222,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9235,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -9126,7 +9280,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9138,7 +9292,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9151,7 +9305,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -9203,7 +9357,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9215,7 +9369,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9228,7 +9382,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Consumer) GetName() string {
@@ -9274,7 +9428,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9286,7 +9440,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9299,7 +9453,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -9368,7 +9522,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9380,7 +9534,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9393,7 +9547,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -9477,14 +9631,16 @@ type ExplainGroupResponse struct {
 	// explained, the counters cover only its partition.
 	Partitions []*ExplainGroupResponse `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The whole group's messages by state.
-	Account       *GroupAccount `protobuf:"bytes,27,opt,name=account,proto3" json:"account,omitempty"`
+	Account *GroupAccount `protobuf:"bytes,27,opt,name=account,proto3" json:"account,omitempty"`
+	// What has become of the whole group's messages.
+	Ends          *GroupEnds `protobuf:"bytes,28,opt,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9496,7 +9652,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9509,7 +9665,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -9701,6 +9857,13 @@ func (x *ExplainGroupResponse) GetAccount() *GroupAccount {
 	return nil
 }
 
+func (x *ExplainGroupResponse) GetEnds() *GroupEnds {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
 // DelayedPosition is a position in the ordered list of delayed messages.
 type DelayedPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9713,7 +9876,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9725,7 +9888,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9738,7 +9901,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -9781,7 +9944,7 @@ type DelayedMessage struct {
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9793,7 +9956,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9806,7 +9969,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -9890,7 +10053,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9902,7 +10065,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9915,7 +10078,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -9976,7 +10139,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9988,7 +10151,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10001,7 +10164,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -10046,7 +10209,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10058,7 +10221,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10071,7 +10234,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -10117,7 +10280,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10129,7 +10292,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10142,7 +10305,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -10191,7 +10354,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10203,7 +10366,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10216,7 +10379,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -10256,7 +10419,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10268,7 +10431,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10281,7 +10444,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -10365,7 +10528,7 @@ type BrowsedMessage struct {
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10377,7 +10540,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10390,7 +10553,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -10499,7 +10662,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10511,7 +10674,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10524,7 +10687,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -10566,7 +10729,7 @@ type FilterCount struct {
 
 func (x *FilterCount) Reset() {
 	*x = FilterCount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10578,7 +10741,7 @@ func (x *FilterCount) String() string {
 func (*FilterCount) ProtoMessage() {}
 
 func (x *FilterCount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10591,7 +10754,7 @@ func (x *FilterCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterCount.ProtoReflect.Descriptor instead.
 func (*FilterCount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FilterCount) GetCompared() uint64 {
@@ -10621,7 +10784,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10633,7 +10796,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[120]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10646,7 +10809,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{120}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -10695,7 +10858,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[121]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10707,7 +10870,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[121]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10720,7 +10883,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{121}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -10829,7 +10992,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03api\x18\x04 \x01(\tR\x03api\"\xd2\x04\n" +
+	"\x03api\x18\x04 \x01(\tR\x03api\"\xa1\x05\n" +
 	"\tPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12-\n" +
@@ -10851,7 +11014,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0eschedule_fault\x18\x0e \x01(\tR\rscheduleFault\x12%\n" +
 	"\x0eunmatched_kept\x18\x14 \x01(\x04R\runmatchedKept\x12$\n" +
 	"\x0eclock_ahead_ms\x18\x0f \x01(\x04R\fclockAheadMs\x12F\n" +
-	"\x11schedule_warnings\x18\x15 \x03(\v2\x19.tierq.v1.ScheduleWarningR\x10scheduleWarnings\"=\n" +
+	"\x11schedule_warnings\x18\x15 \x03(\v2\x19.tierq.v1.ScheduleWarningR\x10scheduleWarnings\x12,\n" +
+	"\x12lost_without_group\x18\x16 \x01(\x04R\x10lostWithoutGroup\x12\x1f\n" +
+	"\vlost_lately\x18\x17 \x01(\bR\n" +
+	"lostLately\"=\n" +
 	"\x0fScheduleWarning\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"\x87\x05\n" +
@@ -11024,7 +11190,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x04Rate\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12\x1b\n" +
 	"\tperiod_ms\x18\x02 \x01(\x04R\bperiodMs\x12\x14\n" +
-	"\x05burst\x18\x03 \x01(\rR\x05burst\"\x92\b\n" +
+	"\x05burst\x18\x03 \x01(\rR\x05burst\"\xdc\b\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -11064,7 +11230,23 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fhome_unheard\x18  \x01(\bR\vhomeUnheard\x120\n" +
 	"\aaccount\x18! \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\x12\x18\n" +
 	"\askipped\x18\" \x01(\x04R\askipped\x12\x18\n" +
-	"\asifting\x18# \x01(\bR\asifting\"\x91\x03\n" +
+	"\asifting\x18# \x01(\bR\asifting\x12'\n" +
+	"\x04ends\x18$ \x01(\v2\x13.tierq.v1.GroupEndsR\x04ends\x12\x1f\n" +
+	"\vlost_lately\x18% \x01(\bR\n" +
+	"lostLately\"\xf4\x01\n" +
+	"\tGroupEnds\x12\x16\n" +
+	"\x06stored\x18\x01 \x01(\x04R\x06stored\x12\x14\n" +
+	"\x05acked\x18\x02 \x01(\x04R\x05acked\x12\x12\n" +
+	"\x04dead\x18\x03 \x01(\x04R\x04dead\x12\x18\n" +
+	"\aexpired\x18\x04 \x01(\x04R\aexpired\x12\x18\n" +
+	"\adropped\x18\x05 \x01(\x04R\adropped\x12\x18\n" +
+	"\aremoved\x18\x06 \x01(\x04R\aremoved\x12\x18\n" +
+	"\askipped\x18\a \x01(\x04R\askipped\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\b \x01(\x04R\n" +
+	"unfinished\x12\x1d\n" +
+	"\n" +
+	"dead_moved\x18\t \x01(\x04R\tdeadMoved\"\x91\x03\n" +
 	"\fGroupAccount\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x04R\x05ready\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1a\n" +
@@ -11626,7 +11808,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\x12!\n" +
 	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
 	"\n" +
-	"_partition\"\x86\a\n" +
+	"_partition\"\xaf\a\n" +
 	"\x14ExplainGroupResponse\x12\x18\n" +
 	"\averdict\x18\x01 \x01(\tR\averdict\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
@@ -11663,7 +11845,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x1a \x03(\v2\x1e.tierq.v1.ExplainGroupResponseR\n" +
 	"partitions\x120\n" +
-	"\aaccount\x18\x1b \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\"q\n" +
+	"\aaccount\x18\x1b \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\x12'\n" +
+	"\x04ends\x18\x1c \x01(\v2\x13.tierq.v1.GroupEndsR\x04ends\"q\n" +
 	"\x0fDelayedPosition\x12&\n" +
 	"\x0fvisible_unix_ms\x18\x01 \x01(\x04R\rvisibleUnixMs\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\x04R\aaddress\x12\x1c\n" +
@@ -11848,7 +12031,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -11885,102 +12068,103 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*Limits)(nil),                     // 32: tierq.v1.Limits
 	(*Rate)(nil),                       // 33: tierq.v1.Rate
 	(*Group)(nil),                      // 34: tierq.v1.Group
-	(*GroupAccount)(nil),               // 35: tierq.v1.GroupAccount
-	(*ParkedExport)(nil),               // 36: tierq.v1.ParkedExport
-	(*Start)(nil),                      // 37: tierq.v1.Start
-	(*CreateGroupRequest)(nil),         // 38: tierq.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),        // 39: tierq.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),          // 40: tierq.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),         // 41: tierq.v1.ListGroupsResponse
-	(*DeleteGroupRequest)(nil),         // 42: tierq.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),        // 43: tierq.v1.DeleteGroupResponse
-	(*ResetGroupRequest)(nil),          // 44: tierq.v1.ResetGroupRequest
-	(*ResetGroupResponse)(nil),         // 45: tierq.v1.ResetGroupResponse
-	(*MoveGroupRequest)(nil),           // 46: tierq.v1.MoveGroupRequest
-	(*MoveGroupResponse)(nil),          // 47: tierq.v1.MoveGroupResponse
-	(*ReceiveRequest)(nil),             // 48: tierq.v1.ReceiveRequest
-	(*Message)(nil),                    // 49: tierq.v1.Message
-	(*PartitionHome)(nil),              // 50: tierq.v1.PartitionHome
-	(*ReceiveResponse)(nil),            // 51: tierq.v1.ReceiveResponse
-	(*ClaimIdleRequest)(nil),           // 52: tierq.v1.ClaimIdleRequest
-	(*ClaimIdleResponse)(nil),          // 53: tierq.v1.ClaimIdleResponse
-	(*AckRequest)(nil),                 // 54: tierq.v1.AckRequest
-	(*NackRequest)(nil),                // 55: tierq.v1.NackRequest
-	(*ReleaseRequest)(nil),             // 56: tierq.v1.ReleaseRequest
-	(*RejectRequest)(nil),              // 57: tierq.v1.RejectRequest
-	(*ExtendRequest)(nil),              // 58: tierq.v1.ExtendRequest
-	(*SettleResult)(nil),               // 59: tierq.v1.SettleResult
-	(*SettleResponse)(nil),             // 60: tierq.v1.SettleResponse
-	(*PublishStreamResponse)(nil),      // 61: tierq.v1.PublishStreamResponse
-	(*ConsumeStart)(nil),               // 62: tierq.v1.ConsumeStart
-	(*ConsumeSettle)(nil),              // 63: tierq.v1.ConsumeSettle
-	(*ConsumeWindow)(nil),              // 64: tierq.v1.ConsumeWindow
-	(*ConsumeRequest)(nil),             // 65: tierq.v1.ConsumeRequest
-	(*ConsumeStarted)(nil),             // 66: tierq.v1.ConsumeStarted
-	(*ConsumeMessages)(nil),            // 67: tierq.v1.ConsumeMessages
-	(*ConsumeSettled)(nil),             // 68: tierq.v1.ConsumeSettled
-	(*ConsumeWindowed)(nil),            // 69: tierq.v1.ConsumeWindowed
-	(*ConsumeResponse)(nil),            // 70: tierq.v1.ConsumeResponse
-	(*DeadLetter)(nil),                 // 71: tierq.v1.DeadLetter
-	(*ListDeadLettersRequest)(nil),     // 72: tierq.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 73: tierq.v1.ListDeadLettersResponse
-	(*RedriveDeadLettersRequest)(nil),  // 74: tierq.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 75: tierq.v1.RedriveDeadLettersResponse
-	(*PurgeDeadLettersRequest)(nil),    // 76: tierq.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 77: tierq.v1.PurgeDeadLettersResponse
-	(*Host)(nil),                       // 78: tierq.v1.Host
-	(*PeerRelay)(nil),                  // 79: tierq.v1.PeerRelay
-	(*FleetStatusRequest)(nil),         // 80: tierq.v1.FleetStatusRequest
-	(*FleetStatusResponse)(nil),        // 81: tierq.v1.FleetStatusResponse
-	(*OpenFiles)(nil),                  // 82: tierq.v1.OpenFiles
-	(*ShardDigestRequest)(nil),         // 83: tierq.v1.ShardDigestRequest
-	(*ReplicaDigest)(nil),              // 84: tierq.v1.ReplicaDigest
-	(*ShardDigestResponse)(nil),        // 85: tierq.v1.ShardDigestResponse
-	(*BenchProposeRequest)(nil),        // 86: tierq.v1.BenchProposeRequest
-	(*BenchProposeResponse)(nil),       // 87: tierq.v1.BenchProposeResponse
-	(*PurgeQueueRequest)(nil),          // 88: tierq.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 89: tierq.v1.PurgeQueueResponse
-	(*ConfigureQueueRequest)(nil),      // 90: tierq.v1.ConfigureQueueRequest
-	(*QueueLabels)(nil),                // 91: tierq.v1.QueueLabels
-	(*ConfigureQueueResponse)(nil),     // 92: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 93: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 94: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 95: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 96: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 97: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 98: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 99: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 100: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 101: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 102: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 103: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 104: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 105: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 106: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 107: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 108: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 109: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 110: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 111: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 112: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 113: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 114: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 115: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 116: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 117: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 118: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 119: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 120: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 121: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 122: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 123: tierq.v1.BrowseResponse
-	(*FilterCount)(nil),                // 124: tierq.v1.FilterCount
-	(*LookupPublishRequest)(nil),       // 125: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 126: tierq.v1.LookupPublishResponse
-	nil,                                // 127: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 128: tierq.v1.Queue.LabelsEntry
-	nil,                                // 129: tierq.v1.GroupAccount.ByPriorityEntry
-	nil,                                // 130: tierq.v1.QueueLabels.LabelsEntry
+	(*GroupEnds)(nil),                  // 35: tierq.v1.GroupEnds
+	(*GroupAccount)(nil),               // 36: tierq.v1.GroupAccount
+	(*ParkedExport)(nil),               // 37: tierq.v1.ParkedExport
+	(*Start)(nil),                      // 38: tierq.v1.Start
+	(*CreateGroupRequest)(nil),         // 39: tierq.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),        // 40: tierq.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),          // 41: tierq.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),         // 42: tierq.v1.ListGroupsResponse
+	(*DeleteGroupRequest)(nil),         // 43: tierq.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),        // 44: tierq.v1.DeleteGroupResponse
+	(*ResetGroupRequest)(nil),          // 45: tierq.v1.ResetGroupRequest
+	(*ResetGroupResponse)(nil),         // 46: tierq.v1.ResetGroupResponse
+	(*MoveGroupRequest)(nil),           // 47: tierq.v1.MoveGroupRequest
+	(*MoveGroupResponse)(nil),          // 48: tierq.v1.MoveGroupResponse
+	(*ReceiveRequest)(nil),             // 49: tierq.v1.ReceiveRequest
+	(*Message)(nil),                    // 50: tierq.v1.Message
+	(*PartitionHome)(nil),              // 51: tierq.v1.PartitionHome
+	(*ReceiveResponse)(nil),            // 52: tierq.v1.ReceiveResponse
+	(*ClaimIdleRequest)(nil),           // 53: tierq.v1.ClaimIdleRequest
+	(*ClaimIdleResponse)(nil),          // 54: tierq.v1.ClaimIdleResponse
+	(*AckRequest)(nil),                 // 55: tierq.v1.AckRequest
+	(*NackRequest)(nil),                // 56: tierq.v1.NackRequest
+	(*ReleaseRequest)(nil),             // 57: tierq.v1.ReleaseRequest
+	(*RejectRequest)(nil),              // 58: tierq.v1.RejectRequest
+	(*ExtendRequest)(nil),              // 59: tierq.v1.ExtendRequest
+	(*SettleResult)(nil),               // 60: tierq.v1.SettleResult
+	(*SettleResponse)(nil),             // 61: tierq.v1.SettleResponse
+	(*PublishStreamResponse)(nil),      // 62: tierq.v1.PublishStreamResponse
+	(*ConsumeStart)(nil),               // 63: tierq.v1.ConsumeStart
+	(*ConsumeSettle)(nil),              // 64: tierq.v1.ConsumeSettle
+	(*ConsumeWindow)(nil),              // 65: tierq.v1.ConsumeWindow
+	(*ConsumeRequest)(nil),             // 66: tierq.v1.ConsumeRequest
+	(*ConsumeStarted)(nil),             // 67: tierq.v1.ConsumeStarted
+	(*ConsumeMessages)(nil),            // 68: tierq.v1.ConsumeMessages
+	(*ConsumeSettled)(nil),             // 69: tierq.v1.ConsumeSettled
+	(*ConsumeWindowed)(nil),            // 70: tierq.v1.ConsumeWindowed
+	(*ConsumeResponse)(nil),            // 71: tierq.v1.ConsumeResponse
+	(*DeadLetter)(nil),                 // 72: tierq.v1.DeadLetter
+	(*ListDeadLettersRequest)(nil),     // 73: tierq.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 74: tierq.v1.ListDeadLettersResponse
+	(*RedriveDeadLettersRequest)(nil),  // 75: tierq.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 76: tierq.v1.RedriveDeadLettersResponse
+	(*PurgeDeadLettersRequest)(nil),    // 77: tierq.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 78: tierq.v1.PurgeDeadLettersResponse
+	(*Host)(nil),                       // 79: tierq.v1.Host
+	(*PeerRelay)(nil),                  // 80: tierq.v1.PeerRelay
+	(*FleetStatusRequest)(nil),         // 81: tierq.v1.FleetStatusRequest
+	(*FleetStatusResponse)(nil),        // 82: tierq.v1.FleetStatusResponse
+	(*OpenFiles)(nil),                  // 83: tierq.v1.OpenFiles
+	(*ShardDigestRequest)(nil),         // 84: tierq.v1.ShardDigestRequest
+	(*ReplicaDigest)(nil),              // 85: tierq.v1.ReplicaDigest
+	(*ShardDigestResponse)(nil),        // 86: tierq.v1.ShardDigestResponse
+	(*BenchProposeRequest)(nil),        // 87: tierq.v1.BenchProposeRequest
+	(*BenchProposeResponse)(nil),       // 88: tierq.v1.BenchProposeResponse
+	(*PurgeQueueRequest)(nil),          // 89: tierq.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 90: tierq.v1.PurgeQueueResponse
+	(*ConfigureQueueRequest)(nil),      // 91: tierq.v1.ConfigureQueueRequest
+	(*QueueLabels)(nil),                // 92: tierq.v1.QueueLabels
+	(*ConfigureQueueResponse)(nil),     // 93: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 94: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 95: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 96: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 97: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 98: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 99: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 100: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 101: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 102: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 103: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 104: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 105: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 106: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 107: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 108: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 109: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 110: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 111: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 112: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 113: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 114: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 115: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 116: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 117: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 118: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 119: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 120: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 121: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 122: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 123: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 124: tierq.v1.BrowseResponse
+	(*FilterCount)(nil),                // 125: tierq.v1.FilterCount
+	(*LookupPublishRequest)(nil),       // 126: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 127: tierq.v1.LookupPublishResponse
+	nil,                                // 128: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 129: tierq.v1.Queue.LabelsEntry
+	nil,                                // 130: tierq.v1.GroupAccount.ByPriorityEntry
+	nil,                                // 131: tierq.v1.QueueLabels.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -11989,14 +12173,14 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	127, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	128, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
 	12,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
 	11,  // 9: tierq.v1.Partition.schedule_warnings:type_name -> tierq.v1.ScheduleWarning
 	6,   // 10: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
 	10,  // 11: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
 	34,  // 12: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	128, // 13: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	129, // 13: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
 	12,  // 14: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
 	12,  // 15: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
 	1,   // 16: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
@@ -12015,158 +12199,160 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	33,  // 29: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
 	28,  // 30: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
 	34,  // 31: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	36,  // 32: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	35,  // 33: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
-	129, // 34: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
-	28,  // 35: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	37,  // 36: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	34,  // 37: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	21,  // 38: tierq.v1.CreateGroupResponse.loss:type_name -> tierq.v1.Loss
-	34,  // 39: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	21,  // 40: tierq.v1.DeleteGroupResponse.loss:type_name -> tierq.v1.Loss
-	37,  // 41: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	34,  // 42: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	21,  // 43: tierq.v1.ResetGroupResponse.loss:type_name -> tierq.v1.Loss
-	34,  // 44: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	22,  // 45: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	49,  // 46: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	50,  // 47: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	5,   // 48: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
-	49,  // 49: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 50: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	59,  // 51: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	27,  // 52: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 53: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	62,  // 54: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	63,  // 55: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	64,  // 56: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	49,  // 57: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	59,  // 58: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	66,  // 59: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	67,  // 60: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	68,  // 61: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	69,  // 62: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	22,  // 63: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	71,  // 64: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	79,  // 65: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
-	78,  // 66: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	82,  // 67: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	84,  // 68: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	21,  // 69: tierq.v1.PurgeQueueResponse.loss:type_name -> tierq.v1.Loss
-	6,   // 70: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	91,  // 71: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	130, // 72: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	12,  // 73: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	21,  // 74: tierq.v1.ConfigureQueueResponse.loss:type_name -> tierq.v1.Loss
-	12,  // 75: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	97,  // 76: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	12,  // 77: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	12,  // 78: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	28,  // 79: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	34,  // 80: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	34,  // 81: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	34,  // 82: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	109, // 83: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	110, // 84: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	113, // 85: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	35,  // 86: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	22,  // 87: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	114, // 88: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	115, // 89: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	114, // 90: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	29,  // 91: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
-	22,  // 92: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	122, // 93: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	124, // 94: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
-	7,   // 95: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	13,  // 96: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	15,  // 97: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	19,  // 98: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	17,  // 99: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	24,  // 100: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	38,  // 101: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	40,  // 102: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	42,  // 103: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	44,  // 104: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	46,  // 105: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	48,  // 106: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	54,  // 107: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	55,  // 108: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	56,  // 109: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	57,  // 110: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	58,  // 111: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	52,  // 112: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	72,  // 113: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	74,  // 114: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	76,  // 115: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	24,  // 116: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	65,  // 117: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	80,  // 118: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	83,  // 119: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	86,  // 120: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	88,  // 121: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	90,  // 122: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	93,  // 123: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	95,  // 124: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	98,  // 125: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	100, // 126: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	102, // 127: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	104, // 128: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	106, // 129: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	108, // 130: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	112, // 131: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	116, // 132: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	118, // 133: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	119, // 134: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	121, // 135: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	125, // 136: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 137: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	14,  // 138: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	16,  // 139: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	20,  // 140: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	18,  // 141: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	27,  // 142: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	39,  // 143: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	41,  // 144: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	43,  // 145: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	45,  // 146: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	47,  // 147: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	51,  // 148: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	60,  // 149: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	60,  // 150: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	60,  // 151: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	60,  // 152: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	60,  // 153: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	53,  // 154: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	73,  // 155: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	75,  // 156: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	77,  // 157: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	61,  // 158: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	70,  // 159: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	81,  // 160: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	85,  // 161: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	87,  // 162: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	89,  // 163: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	92,  // 164: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	94,  // 165: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	96,  // 166: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	99,  // 167: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	101, // 168: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	103, // 169: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	105, // 170: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	107, // 171: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	111, // 172: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	113, // 173: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	117, // 174: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	120, // 175: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	120, // 176: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	123, // 177: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	126, // 178: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	137, // [137:179] is the sub-list for method output_type
-	95,  // [95:137] is the sub-list for method input_type
-	95,  // [95:95] is the sub-list for extension type_name
-	95,  // [95:95] is the sub-list for extension extendee
-	0,   // [0:95] is the sub-list for field type_name
+	37,  // 32: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	36,  // 33: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
+	35,  // 34: tierq.v1.Group.ends:type_name -> tierq.v1.GroupEnds
+	130, // 35: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
+	28,  // 36: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	38,  // 37: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	34,  // 38: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	21,  // 39: tierq.v1.CreateGroupResponse.loss:type_name -> tierq.v1.Loss
+	34,  // 40: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	21,  // 41: tierq.v1.DeleteGroupResponse.loss:type_name -> tierq.v1.Loss
+	38,  // 42: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	34,  // 43: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	21,  // 44: tierq.v1.ResetGroupResponse.loss:type_name -> tierq.v1.Loss
+	34,  // 45: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	22,  // 46: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	50,  // 47: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	51,  // 48: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	5,   // 49: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
+	50,  // 50: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 51: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	60,  // 52: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	27,  // 53: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 54: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	63,  // 55: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	64,  // 56: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	65,  // 57: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	50,  // 58: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	60,  // 59: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	67,  // 60: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	68,  // 61: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	69,  // 62: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	70,  // 63: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	22,  // 64: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	72,  // 65: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	80,  // 66: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
+	79,  // 67: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	83,  // 68: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	85,  // 69: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	21,  // 70: tierq.v1.PurgeQueueResponse.loss:type_name -> tierq.v1.Loss
+	6,   // 71: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	92,  // 72: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	131, // 73: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	12,  // 74: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	21,  // 75: tierq.v1.ConfigureQueueResponse.loss:type_name -> tierq.v1.Loss
+	12,  // 76: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	98,  // 77: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	12,  // 78: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	12,  // 79: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	28,  // 80: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	34,  // 81: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	34,  // 82: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	34,  // 83: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	110, // 84: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	111, // 85: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	114, // 86: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	36,  // 87: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	35,  // 88: tierq.v1.ExplainGroupResponse.ends:type_name -> tierq.v1.GroupEnds
+	22,  // 89: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	115, // 90: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	116, // 91: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	115, // 92: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	29,  // 93: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
+	22,  // 94: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	123, // 95: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	125, // 96: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
+	7,   // 97: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	13,  // 98: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	15,  // 99: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	19,  // 100: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	17,  // 101: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	24,  // 102: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	39,  // 103: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	41,  // 104: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	43,  // 105: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	45,  // 106: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	47,  // 107: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	49,  // 108: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	55,  // 109: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	56,  // 110: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	57,  // 111: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	58,  // 112: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	59,  // 113: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	53,  // 114: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	73,  // 115: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	75,  // 116: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	77,  // 117: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	24,  // 118: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	66,  // 119: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	81,  // 120: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	84,  // 121: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	87,  // 122: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	89,  // 123: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	91,  // 124: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	94,  // 125: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	96,  // 126: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	99,  // 127: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	101, // 128: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	103, // 129: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	105, // 130: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	107, // 131: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	109, // 132: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	113, // 133: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	117, // 134: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	119, // 135: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	120, // 136: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	122, // 137: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	126, // 138: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 139: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	14,  // 140: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	16,  // 141: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	20,  // 142: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	18,  // 143: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	27,  // 144: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	40,  // 145: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	42,  // 146: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	44,  // 147: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	46,  // 148: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	48,  // 149: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	52,  // 150: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	61,  // 151: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	61,  // 152: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	61,  // 153: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	61,  // 154: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	61,  // 155: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	54,  // 156: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	74,  // 157: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	76,  // 158: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	78,  // 159: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	62,  // 160: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	71,  // 161: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	82,  // 162: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	86,  // 163: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	88,  // 164: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	90,  // 165: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	93,  // 166: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	95,  // 167: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	97,  // 168: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	100, // 169: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	102, // 170: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	104, // 171: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	106, // 172: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	108, // 173: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	112, // 174: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	114, // 175: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	118, // 176: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	121, // 177: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	121, // 178: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	124, // 179: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	127, // 180: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	139, // [139:181] is the sub-list for method output_type
+	97,  // [97:139] is the sub-list for method input_type
+	97,  // [97:97] is the sub-list for extension type_name
+	97,  // [97:97] is the sub-list for extension extendee
+	0,   // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -12176,58 +12362,58 @@ func file_tierq_v1_tierq_proto_init() {
 	}
 	file_tierq_v1_tierq_proto_msgTypes[10].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[19].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[33].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[35].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[37].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[39].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[41].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[43].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[47].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[49].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[34].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[36].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[38].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[40].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[42].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[44].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[48].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[50].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[51].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[52].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[53].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[56].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[54].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[57].OneofWrappers = []any{
 		(*PublishStreamResponse_Published)(nil),
 		(*PublishStreamResponse_Refused)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[57].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[58].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[60].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[59].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[61].OneofWrappers = []any{
 		(*ConsumeRequest_Start)(nil),
 		(*ConsumeRequest_Settle)(nil),
 		(*ConsumeRequest_Drain)(nil),
 		(*ConsumeRequest_Window)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[65].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[66].OneofWrappers = []any{
 		(*ConsumeResponse_Started)(nil),
 		(*ConsumeResponse_Messages)(nil),
 		(*ConsumeResponse_Settled)(nil),
 		(*ConsumeResponse_Windowed)(nil),
 		(*ConsumeResponse_Partitions)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[67].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[69].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[71].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[83].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[97].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[99].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[101].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[103].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[107].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[111].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[113].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[68].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[70].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[72].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[84].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[98].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[100].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[102].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[104].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[108].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[112].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[114].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[116].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[120].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[115].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[117].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[121].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   126,
+			NumMessages:   127,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -80,7 +80,9 @@ func groupExplain(a *cli.App) *cobra.Command {
 		Short: "explain why a message, a key or a whole group is not being delivered",
 		Long: "Explain why a message, a key or a whole group is not being delivered. VERDICT names the cause in\n" +
 			"one word, and TEXT explains it. The verdict leased means that a consumer has the message. The\n" +
-			"verdict held means that its key, or the whole group, is on hold.",
+			"verdict held means that its key, or the whole group, is on hold.\n\n" +
+			"The last columns say what has become of the group's messages since its creation or last reset:\n" +
+			"STORED = ACKED + DEAD + DEAD_MOVED + EXPIRED + DROPPED + REMOVED + SKIPPED + UNFINISHED.",
 		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.Number}
@@ -113,6 +115,7 @@ func groupExplain(a *cli.App) *cobra.Command {
 					res.Ready, res.InFlight, res.Retrying, res.BlockedMessages, res.WaitingReceives, text,
 					res.Account.GetDelayed(), res.Dead, res.Unfinished)
 				view.AddDispatchColumns(t, []*tierqv1.GroupAccount{res.Account})
+				view.AddEndColumns(t, res.Ends)
 				t.Terminal = &cli.TerminalView{
 					First: []string{"VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
 						"BLOCKED_BY", "BEHIND", "UNFINISHED", "READY", "IN_FLIGHT", "RETRYING", "DELAYED", "BLOCKED",

@@ -97,6 +97,29 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
   </Section>;
 }
 
+const ends = [['Stored', 'stored'], ['Acked', 'acked'], ['Dead', 'dead'], ['Expired', 'expired'],
+  ['Dropped', 'dropped'], ['Removed', 'removed'], ['Skipped', 'skipped'], ['Unfinished', 'unfinished']] as const;
+
+/** What has become of each group's messages. The counts need a report from every partition. */
+export function Outcomes({report}: {report: GetQueueStatsResponse}) {
+  const lost = (report.queue?.partitions ?? []).reduce((sum, partition) => sum + partition.lostWithoutGroup, 0n);
+  const count = (g: Group, end: typeof ends[number][1]) => {
+    if (!g.ends || !report.stats?.load) return <Unknown/>;
+    const alarming = g.lostLately && g.ends[end] > 0 && (end === 'expired' || end === 'dropped');
+    return alarming ? <Warn>{num(g.ends[end])}</Warn> : num(g.ends[end]);
+  };
+  return (report.groups.length > 0 || lost > 0) && <Section title="Outcomes">
+    {report.groups.length > 0 && <>
+      <Table label="Outcomes" rows={report.groups} id={g => g.name} empty="" columns={[
+        {title: 'Group', class: 'name', cell: g => g.name},
+        ...ends.map(([title, end]) => ({title, class: 'n', cell: (g: Group) => count(g, end)})),
+      ]}/>
+      <Hint>Stored is the sum of the other columns. The counts begin at the group's creation or last reset.</Hint>
+    </>}
+    {lost > 0 && <Hint>The queue has expired or dropped {plural(lost, 'message')} while it had no group.</Hint>}
+  </Section>;
+}
+
 /** Each group costs a call, so only the busiest are asked. */
 const askedGroups = 4;
 const shownConsumers = 20;

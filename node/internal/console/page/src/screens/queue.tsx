@@ -15,7 +15,7 @@ import {Hint, joined, Loaded, QueueName, Tabs, Unknown} from '../ui/parts';
 import {SQSAttributes} from '../ui/sqs';
 import {DeadCount} from '../ui/stats';
 import {Explain} from './explain';
-import {Consumers, Groups} from './groups';
+import {Consumers, Groups, Outcomes} from './groups';
 import {Holds} from './holds';
 import {Messages} from './messages';
 import {Partitions} from './partitions';
@@ -96,6 +96,7 @@ function Tab({tab, queue, params, report}: Props & {tab: string; report: GetQueu
   switch (tab) {
     case 'groups': return <>
       <Groups queue={queue} report={report}/>
+      <Outcomes report={report}/>
       {reads && groups.length > 0 && <div class="cols even">
         <Consumers queue={queue} groups={groups}/>
         <Explain queue={queue} groups={groups} partitions={partitions.length}
