@@ -1,8 +1,8 @@
 // Package definitions keeps tenants, queues, groups and schedules as a YAML file (docs/reference/definitions.md).
 //
 // Parse checks a file by itself. NewPlan compares it with a fleet, and refuses what that fleet cannot become. Apply
-// makes the changes, and Export writes a fleet's file. None of them is ever deleted, and an option that
-// the file leaves out stays as it is.
+// makes the changes, and Export writes a fleet's file. Nothing is deleted without Fleet.Prune, and an
+// option that the file leaves out stays as it is.
 //
 // The table of options, in option.go, also gives the commands their flags and columns.
 package definitions
@@ -22,6 +22,8 @@ import (
 // pointer or slice is a key that is left out.
 
 type document struct {
+	// Owner names the file, so that its queues can be told from those of other files.
+	Owner   *string      `yaml:"owner"`
 	Tenants []tenantSpec `yaml:"tenants"`
 	// Queues belong to the tenant that the command acts for.
 	Queues []queueSpec `yaml:"queues"`
@@ -102,6 +104,7 @@ func Parse(raw []byte) (*File, error) {
 	}
 	f.text.KeepOnlyLines()
 	f.checkSize()
+	f.checkOwner(raw)
 	names := map[string]string{}
 	for i := range f.doc.Tenants {
 		t := &f.doc.Tenants[i]

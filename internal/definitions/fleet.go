@@ -21,6 +21,8 @@ type Fleet struct {
 	Client func(tenant string) (*client.Client, error)
 	// Tenant is the only tenant to act for; "" is the token's, or all for an operator.
 	Tenant string
+	// Prune makes a plan delete what has left the file.
+	Prune bool
 	// AwaitGrowth returns when q has that many partitions.
 	AwaitGrowth func(ctx context.Context, c *client.Client, q *tierqv1.Queue, partitions uint32) error
 	// Note hears what Export leaves out.

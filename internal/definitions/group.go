@@ -16,6 +16,7 @@ import (
 func (t *tenantPlanner) changeGroup(q *queueSpec, s groupStep) Change {
 	change := Change{Kind: "group", Tenant: t.spec.Name, Queue: q.Name, Group: s.spec.Name}
 	change.stage = stageGroups + t.hops[q.Name]
+	t.previewGroup(&change, q, s)
 	if s.have == nil {
 		return t.createGroup(change, q, s.spec, s.want)
 	}

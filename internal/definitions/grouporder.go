@@ -20,6 +20,7 @@ import (
 //     it all new ones.
 //  4. Schedules change.
 //  5. Filters are narrowed.
+//  6. Groups that have left the file are pruned.
 
 // groupStep is a group that exists, or will, with the policy that the file gives it.
 type groupStep struct {
@@ -84,6 +85,7 @@ func (t *tenantPlanner) planGroupsAndSchedules(q *queueSpec) {
 	for _, s := range losing {
 		t.add(t.changeGroup(q, s))
 	}
+	t.pruneGroups(q)
 }
 
 // widen plans steps 2 and 3 for the groups that gain and lose messages, and returns their changes of step 5.

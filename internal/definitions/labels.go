@@ -40,9 +40,11 @@ func (f *File) checkLabels(q *queueSpec) {
 		}
 		if slices.Contains(pastLabels, l.Name) {
 			f.refuse(key, "the hosts write %s: remove the label", l.Name)
+		} else if isOwnerLabel(l.Name) {
+			f.refuse(key, "the file's key `owner` writes %s: remove the label", l.Name)
 		}
 	}
-	if err := catalog.NewLabelSet(q.labels(nil)).Check(); sound && err != nil {
+	if err := catalog.NewLabelSet(f.labelsOf(q, nil)).Check(); sound && err != nil {
 		f.refuse(q.key+".labels", "%s", boundOf(err))
 	}
 }
@@ -59,7 +61,7 @@ func (q *queueSpec) labels(have *tierqv1.Queue) map[string]string {
 		want[l.Name] = l.Value
 	}
 	for name, value := range have.GetLabels() {
-		if name == createdLabel || slices.Contains(pastLabels, name) {
+		if name == createdLabel || slices.Contains(pastLabels, name) || isOwnerLabel(name) {
 			want[name] = value
 		}
 	}
@@ -118,7 +120,7 @@ func completeLabels(ctx context.Context, c *client.Client, listed *tierqv1.Queue
 func addLabels(node *yaml.Node, labels map[string]string) {
 	list := sequence()
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		if !slices.Contains(pastLabels, name) {
+		if !slices.Contains(pastLabels, name) && !isOwnerLabel(name) {
 			label := mapping()
 			label.Style = yaml.FlowStyle
 			put(label, "name", literal(name))

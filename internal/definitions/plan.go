@@ -25,10 +25,11 @@ type Difference struct {
 const (
 	Create = "create"
 	Update = "change"
+	Delete = "delete"
 )
 
-// Change creates or changes one tenant, queue, group or schedule. A creation lists the options that are not the
-// defaults.
+// Change creates, changes or deletes one tenant, queue, group or schedule. A creation lists the options that are not
+// the defaults.
 type Change struct {
 	Action string `json:"action"`
 	// Kind is tenant, queue, group or schedule.
@@ -38,6 +39,8 @@ type Change struct {
 	Group    string       `json:"group,omitempty"`
 	Schedule string       `json:"schedule,omitempty"`
 	Options  []Difference `json:"options"`
+	// Effects is nil for most changes.
+	*Effects
 	// Interim marks a step that only prepares or completes other changes. It is neither shown nor counted.
 	Interim bool `json:"-"`
 
@@ -65,6 +68,8 @@ type Plan struct {
 	Unchanged int
 	// Notes name what the file asks for in vain, or probably does not mean.
 	Notes []string
+	// Leftovers have left the file, and stay. Each also has a note.
+	Leftovers []Leftover
 }
 
 func (p *Plan) add(c Change) {
@@ -149,7 +154,7 @@ func (p *planner) planTenant(ctx context.Context, t tenantSpec) error {
 	have, listed := p.fleet.tenant(t.Name)
 	want := p.planQuotas(&t, have, listed)
 	c, err := p.fleet.clientOf(t.Name)
-	if err != nil || len(t.Queues) == 0 {
+	if err != nil || len(t.Queues) == 0 && p.doc.Owner == nil {
 		return err
 	}
 	in := newTenantPlanner(p, t, c)
@@ -201,7 +206,7 @@ type tenantPlanner struct {
 	queues map[string]*tierqv1.Queue            // that exist
 	groups map[string]map[string]*tierqv1.Group // that exist, of the queues that were looked at
 	hops   map[string]int                       // of the longest way that a queue's dead letters will have
-	// schedules are those that exist, of the queues for which the file has that key.
+	// schedules are those that exist, of the queues that the file names.
 	schedules   map[string][]*tierqv1.Schedule
 	tightenings []tightening
 }
@@ -227,15 +232,20 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	for _, q := range list {
 		t.queues[q.Name] = q
 	}
+	if t.doc.Owner != nil { // A label says whether a queue has left the file.
+		if err := parallel.Do(len(list), func(i int) error { return completeLabels(ctx, t.client, list[i]) }); err != nil {
+			return err
+		}
+	}
 	list = slices.DeleteFunc(list, func(q *tierqv1.Queue) bool { return t.specs[q.Name] == nil })
 	groups := make([]map[string]*tierqv1.Group, len(list))
 	schedules := make([][]*tierqv1.Schedule, len(list))
 	err = parallel.Do(len(list), func(i int) (err error) {
 		q := list[i]
-		if groups[i], err = groupsOf(ctx, t.client, q.Name); err == nil && t.specs[q.Name].Labels != nil {
+		if groups[i], err = groupsOf(ctx, t.client, q.Name); err == nil && t.doc.Owner == nil {
 			err = completeLabels(ctx, t.client, q)
 		}
-		if err == nil && t.specs[q.Name].Schedules != nil {
+		if err == nil {
 			schedules[i], err = schedulesOf(ctx, t.client, q.Name)
 		}
 		return about("queue "+q.Name, err)
@@ -251,6 +261,7 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 // plan puts all queues before the groups, which may name them as dead-letter queues. Options that remove or
 // release messages come after the groups.
 func (t *tenantPlanner) plan(ctx context.Context) error {
+	first := len(t.Changes)
 	for i := range t.spec.Queues {
 		t.planQueue(&t.spec.Queues[i])
 	}
@@ -265,7 +276,10 @@ func (t *tenantPlanner) plan(ctx context.Context) error {
 			t.postpone(q)
 		}
 	}
-	return err
+	if t.pruneQueues(); err != nil || len(t.text.Findings) > 0 {
+		return err
+	}
+	return t.runPreviews(ctx, first)
 }
 
 // checkQuotas refuses new queues and partitions beyond the quotas, which only an operator can read.
@@ -301,6 +315,7 @@ var errOvertaken = code.New(code.MutationFenced, "somebody else has just changed
 // Apply makes the changes of a plan, and calls done after each. If another caller was first, Apply plans the rest anew.
 // After an error the earlier changes stay, and the same file can be applied again.
 func Apply(ctx context.Context, fleet Fleet, f *File, plan Plan, done func(Change)) error {
+	announced := plan.deletions()
 	for round, shortest := 1, len(plan.Changes); ; round++ {
 		err := plan.run(ctx, done)
 		overtaken := code.Is(err, code.MutationFenced, code.QueueExistsMismatch, code.GroupExistsMismatch)
@@ -310,6 +325,10 @@ func Apply(ctx context.Context, fleet Fleet, f *File, plan Plan, done func(Chang
 		if plan, err = NewPlan(ctx, fleet, f); err != nil {
 			return err
 		}
+		// A later plan must not delete what the user has not been warned of.
+		plan.Changes = slices.DeleteFunc(plan.Changes, func(c Change) bool {
+			return c.Action == Delete && !announced[c.Subject()]
+		})
 		if len(plan.Changes) < shortest {
 			round, shortest = 0, len(plan.Changes)
 		}

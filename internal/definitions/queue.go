@@ -19,7 +19,7 @@ func (t *tenantPlanner) planQueue(q *queueSpec) {
 	have := t.queues[q.Name]
 	want := &tierqv1.CreateQueueRequest{
 		Name: q.Name, Partitions: valueOf(q.Partitions), Options: t.queueOptions(q, have.GetOptions()),
-		Labels: q.labels(have),
+		Labels: t.labelsOf(q, have),
 	}
 	if oneReplica := have.GetReplicas() == 1 || have == nil && t.fleet.single(); !oneReplica {
 		want.Replicas, want.Witnesses = q.layout().replicas, q.layout().witnesses
@@ -102,7 +102,7 @@ func (t *tenantPlanner) createQueue(c Change, q *queueSpec, want *tierqv1.Create
 		if err != nil {
 			return err
 		}
-		lacksLabels := !maps.Equal(made.Queue.GetLabels(), q.labels(made.Queue))
+		lacksLabels := !maps.Equal(made.Queue.GetLabels(), t.labelsOf(q, made.Queue))
 		if lacksLabels && made.Created && made.Queue.GetLabelsVersion() == 0 { // The first release ignores labels.
 			_, err = t.client.SetLabels(ctx, q.Name, want.Labels, 0)
 			return err
@@ -123,6 +123,7 @@ func (t *tenantPlanner) updateQueue(c Change, q *queueSpec, have *tierqv1.Queue,
 		c.stage = stageGrowth
 		c.Options = []Difference{number("partitions", partitionsOf(have), want.Partitions)}
 	}
+	t.previewQueue(&c, q, want, grows)
 	relabels := labelDifferences(have.Labels, want.Labels)
 	reshapes := t.layoutDifferences(q, have, want)
 	c.Action, c.Options = Update, slices.Concat(c.Options, reshapes, configures, relabels)

@@ -18,7 +18,8 @@ const (
 	stageGrowth // one queue at a time
 	// stageGroups is for queues without a dead-letter queue. Each further hop of dead letters adds one.
 	stageGroups
-	stageTighten = math.MaxInt
+	stageTighten = math.MaxInt - 1
+	stagePrune   = math.MaxInt // of queues
 )
 
 // sideBySideTries is how often a change of a long plan is tried. Such changes wait for each other on a busy fleet, and

@@ -127,11 +127,20 @@ func (t *tenantPlanner) planSchedules(q *queueSpec) {
 	have := map[string]*tierqv1.ScheduleSpec{}
 	for _, s := range t.schedules[q.Name] {
 		have[s.Name] = s.Spec
-		if !slices.ContainsFunc(q.Schedules, func(d scheduleSpec) bool { return d.Name == s.Name }) && !s.Spec.Paused {
-			t.Notes = append(t.Notes, fmt.Sprintf("line %d: the file lacks schedule %s, which goes on firing until %s",
-				t.text.Line(q.key+".schedules"), s.Name,
-				advice.In(t.spec.Name, "tierq schedule delete %s %s", q.Name, s.Name)))
+		if slices.ContainsFunc(q.Schedules, func(d scheduleSpec) bool { return d.Name == s.Name }) || !t.covers(q) {
+			continue
 		}
+		state, key := "goes on firing", q.key
+		if s.Spec.Paused {
+			state = "stays paused"
+		}
+		if q.Schedules != nil {
+			key += ".schedules"
+		}
+		note := fmt.Sprintf("line %d: the file lacks schedule %s, which %s until --prune or %s deletes it",
+			t.text.Line(key), s.Name, state, advice.In(t.spec.Name, "tierq schedule delete %s %s", q.Name, s.Name))
+		c := Change{Kind: "schedule", Queue: q.Name, Schedule: s.Name, stage: stageGroups + t.hops[q.Name]}
+		t.prune(c, note, func(ctx context.Context) error { return t.client.DeleteSchedule(ctx, q.Name, s.Name) })
 	}
 	for i := range q.Schedules {
 		s := &q.Schedules[i]

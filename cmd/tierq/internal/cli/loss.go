@@ -17,27 +17,10 @@ func DryRunFlag(c *cobra.Command, dryRun *bool) {
 	c.Flags().BoolVar(dryRun, "dry-run", false, "count the messages that would be lost, and change nothing")
 }
 
-// LossJSON is the field "loss" in the JSON output of a command that can delete messages.
-type LossJSON struct {
-	Unfinished uint64 `json:"unfinished"`
-	Dead       uint64 `json:"dead"`
-	Unmatched  uint64 `json:"unmatched"`
-	Finished   uint64 `json:"finished"`
-	Incomplete string `json:"incomplete,omitempty"`
-}
-
-// JSONOfLoss returns nil for a nil loss, which an older host reports.
-func JSONOfLoss(l *tierqv1.Loss) *LossJSON {
-	if l == nil {
-		return nil
-	}
-	return &LossJSON{l.Unfinished, l.Dead, l.Unmatched, l.Finished, l.Incomplete}
-}
-
 // AddPreview adds the fields "loss" and "warnings" to the JSON of the last row, as far as p has them. p may be nil.
 func (t *Table) AddPreview(p *tierqv1.PreviewResponse) *Table {
 	if p.GetLoss() != nil {
-		t.AddJSONField("loss", JSONOfLoss(p.Loss))
+		t.AddJSONField("loss", p.Loss.Report())
 	}
 	if len(p.GetWarnings()) > 0 {
 		t.AddJSONField("warnings", p.Warnings)

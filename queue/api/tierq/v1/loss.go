@@ -46,3 +46,17 @@ func (l *Loss) Phrase() string {
 		return "at least " + text + " (" + l.Incomplete + ")"
 	}
 }
+
+// LossReport is a Loss for encoding/json, as the commands print it: with every count, also if it is 0.
+type LossReport struct {
+	Unfinished uint64 `json:"unfinished"`
+	Dead       uint64 `json:"dead"`
+	Unmatched  uint64 `json:"unmatched"`
+	Finished   uint64 `json:"finished"`
+	Incomplete string `json:"incomplete,omitempty"`
+}
+
+// Report returns the counts for encoding/json.
+func (l *Loss) Report() *LossReport {
+	return &LossReport{l.GetUnfinished(), l.GetDead(), l.GetUnmatched(), l.GetFinished(), l.GetIncomplete()}
+}

@@ -24,14 +24,17 @@ import (
 
 func applyCommand(a *cli.App) *cobra.Command {
 	var path string
-	var dryRun bool
+	var dryRun, prune bool
+	var consent cli.Consent
 	c := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "create or update the tenants, queues and groups that a YAML file defines",
 		Long: "Create or update the tenants, queues, groups and schedules that a YAML file defines\n" +
 			"(docs/use/create.md), and show the changes. An option that the file leaves out keeps its value. The\n" +
-			"command checks the whole file before the first change, and never deletes anything. `tierq export`\n" +
-			"writes such a file.",
+			"command checks the whole file before the first change. `tierq export` writes such a file.\n\n" +
+			"The command names the queues, groups and schedules that have left the file, and --prune deletes them.\n" +
+			"A queue is deleted only if the file has the key `owner`, and has created the queue. If a change would\n" +
+			"delete messages, the command warns with their number, and asks first on a terminal.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			limitHeap(a)
 			file, err := readDefinitions(cmd.Context(), a, path)
@@ -39,7 +42,11 @@ func applyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			err = withDefinitions(cmd.Context(), a, func(ctx context.Context, fleet definitions.Fleet) error {
-				return apply(ctx, a, fleet, file, dryRun)
+				fleet.Prune = prune
+				if dryRun {
+					return apply(ctx, a, fleet, file, nil)
+				}
+				return apply(ctx, a, fleet, file, &consent)
 			})
 			if summary, refused := listProblems(a, path, err); refused {
 				return cli.CheckFailed(summary)
@@ -49,6 +56,8 @@ func applyCommand(a *cli.App) *cobra.Command {
 	}
 	c.Flags().StringVarP(&path, "file", "f", "", "YAML `FILE` of definitions; - is standard input")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the changes, but do not apply them")
+	c.Flags().BoolVar(&prune, "prune", false, "delete the queues, groups and schedules that have left the file")
+	consent.Register(c)
 	return c
 }
 
@@ -142,6 +151,7 @@ type applied struct {
 	DryRun    bool
 	Changes   []definitions.Change
 	Unchanged int
+	Leftovers []definitions.Leftover
 }
 
 // writeJSON writes the result as one JSON object. It encodes one change at a time, because a large plan and its whole
@@ -159,11 +169,18 @@ func (r applied) writeJSON(to io.Writer) error {
 		}
 		w.Write(escape.JSON(text))
 	}
-	fmt.Fprintf(w, `],"unchanged":%d}`+"\n", r.Unchanged)
+	leftovers, err := json.Marshal(append([]definitions.Leftover{}, r.Leftovers...))
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(w, `],"unchanged":%d,"not_in_file":%s}`+"\n", r.Unchanged, escape.JSON(leftovers))
 	return w.Flush() // Flush also returns the first error of any earlier write.
 }
 
-func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
+// apply makes a dry run if consent is nil.
+func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *definitions.File,
+	consent *cli.Consent) error {
+	dryRun := consent == nil
 	plan, err := definitions.NewPlan(ctx, fleet, file)
 	if err != nil {
 		return cli.OnCancel(err, "nothing was changed")
@@ -171,7 +188,14 @@ func apply(ctx context.Context, a *cli.App, fleet definitions.Fleet, file *defin
 	for _, note := range plan.Notes {
 		a.Note(note)
 	}
-	result := applied{DryRun: dryRun, Unchanged: plan.Unchanged}
+	if dryRun {
+		for _, text := range plan.Warnings() {
+			a.Note("warning: " + text)
+		}
+	} else if err := consent.Ask(ctx, a, plan.Warnings()...); err != nil {
+		return err
+	}
+	result := applied{DryRun: dryRun, Unchanged: plan.Unchanged, Leftovers: plan.Leftovers}
 	done := func(c definitions.Change) {
 		if result.Changes = append(result.Changes, c); !a.JSON {
 			fmt.Fprint(cli.PlainWriter(a.Out), changeText(c))
@@ -216,9 +240,13 @@ func (r applied) summary() string {
 	for _, c := range r.Changes {
 		count[c.Action]++
 	}
-	format := "%d created, %d changed, %d unchanged"
+	format, deleted := "%d created, %d changed, %d unchanged", ", %d deleted"
 	if r.DryRun {
-		format = "dry run: %d to create, %d to change, %d unchanged"
+		format, deleted = "dry run: %d to create, %d to change, %d unchanged", ", %d to delete"
 	}
-	return fmt.Sprintf(format, count[definitions.Create], count[definitions.Update], r.Unchanged)
+	text := fmt.Sprintf(format, count[definitions.Create], count[definitions.Update], r.Unchanged)
+	if n := count[definitions.Delete]; n > 0 {
+		text += fmt.Sprintf(deleted, n)
+	}
+	return text
 }
