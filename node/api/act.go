@@ -24,7 +24,8 @@ type Act struct {
 	DryRun, TakeHeld bool
 	Key              []byte // of the query; the search has that condition too
 	// Suspend is for how long the group's deliveries stop, from before the act on. 0 resumes them after the act.
-	Suspend *time.Duration
+	Suspend   *time.Duration
+	SuspendID uint64
 }
 
 // MaxHeldNamed bounds the held messages that the answer of an act names.
@@ -67,7 +68,7 @@ func actOf(m *tierqv1.ActOnMessagesRequest) (Act, error) {
 		Key: m.GetQuery().GetKey(),
 	}
 	if m.SuspendMs != nil {
-		r.Suspend = new(time.Duration(m.GetSuspendMs()) * time.Millisecond)
+		r.Suspend, r.SuspendID = new(time.Duration(m.GetSuspendMs())*time.Millisecond), m.GetSuspendId()
 	}
 	states := queue.StatesUnfinished
 	if len(r.Addresses) > 0 {

@@ -19,10 +19,13 @@ const (
 	parallelSteps = 8
 	// longestPause follows a step of a move that keeps failing.
 	longestPause = time.Second
+	// maxOvertakings bounds the steps in a row for which a move keeps deliveries suspended without moving anything.
+	maxOvertakings = 10
 )
 
 // errOvertaken says that a consumer has taken or finished a message of the batch since it was read.
-var errOvertaken = errors.New("a consumer has overtaken the move")
+var errOvertaken error = code.New(code.Backpressure,
+	"consumers keep changing the messages that are to move: pause the group")
 
 // messageMove drives one message move on this host (DESIGN.md#message-moves). It has one goroutine.
 type messageMove struct {
@@ -49,7 +52,8 @@ type messageMove struct {
 
 // run takes steps until the catalog has the end of the move, or ctx ends.
 func (r *messageMove) run(ctx context.Context) {
-	for pause, backoff := time.Duration(0), time.Duration(0); r.record.State.Active() && sleep(ctx, pause, nil); {
+	var pause, backoff time.Duration
+	for overtakings := 0; r.record.State.Active() && sleep(ctx, pause, nil); {
 		select {
 		case r.slots <- struct{}{}:
 		case <-ctx.Done():
@@ -58,10 +62,11 @@ func (r *messageMove) run(ctx context.Context) {
 		moved, window := r.at.Moved, r.window
 		err := r.step(ctx)
 		<-r.slots
-		if errors.Is(err, errOvertaken) {
-			pause = time.Millisecond // Deliveries stay suspended, so the next step will not be overtaken again.
+		if overtakings++; errors.Is(err, errOvertaken) && overtakings < maxOvertakings {
+			pause = time.Duration(overtakings) * time.Millisecond // Deliveries stay suspended, and acks come to an end.
 			continue
 		}
+		overtakings = 0
 		r.note(ctx, err, r.at.Moved > moved)
 		r.release(ctx)
 		if pause = 0; r.at.Moved > moved {
@@ -203,7 +208,7 @@ func (r *messageMove) step(ctx context.Context) error {
 }
 
 func (r *messageMove) part(partition uint32) groupPart {
-	return groupPart{r.Services, r.source.Name, r.record.Group, partition}
+	return groupPart{r.Services, r.source.Name, r.record.Group, partition, r.record.ID}
 }
 
 // count adds a page to the total.
@@ -398,7 +403,7 @@ func (r *messageMove) removeOriginals(ctx context.Context, in groupPart, address
 		return err
 	}
 	if r.source.ID == r.target.ID { // The target group may have the originals too, and would get them twice.
-		to := groupPart{r.Services, in.queue, r.record.ToGroup, in.partition}
+		to := groupPart{r.Services, in.queue, r.record.ToGroup, in.partition, in.move}
 		request := &tierqv1.ActOnMessagesRequest{Act: tierqv1.Act_ACT_REMOVE, Addresses: addresses}
 		if _, err := to.act(ctx, request); err != nil {
 			return err

@@ -63,13 +63,15 @@ type groupPart struct {
 	api.Services
 	queue, group string // no group: the queue has none
 	partition    uint32
+	// move is the id of the move that suspends the group. Another move may do so at the same time.
+	move uint64
 }
 
 // act applies a bulk action to some addresses of the group.
 func (g groupPart) act(ctx context.Context, m *tierqv1.ActOnMessagesRequest) (*tierqv1.ActOnMessagesResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	m.Queue, m.Group, m.Partition = g.queue, g.group, &g.partition
+	m.Queue, m.Group, m.Partition, m.SuspendId = g.queue, g.group, &g.partition, g.move
 	out, err := route.Call(ctx, g.Messages.ActOnMessages, m)
 	if err == nil && out.GetNextAddress() != 0 {
 		err = code.Maybe(code.Unavailable, nil, "group %s of queue %s has handled only a part of a batch",

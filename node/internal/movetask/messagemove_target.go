@@ -109,7 +109,7 @@ func (t moveTarget) store(ctx context.Context, messages []found, partitions uint
 
 // storeShare publishes one share, and turns the copies of dead letters into dead letters if the move asks for that.
 func (t moveTarget) storeShare(ctx context.Context, partition uint32, s *share, repeat bool) (absent bool, _ error) {
-	in := groupPart{t.Services, t.queue.Name, t.move.ToGroup, partition}
+	in := groupPart{t.Services, t.queue.Name, t.move.ToGroup, partition, t.move.ID}
 	buries := t.move.KeepDead && slices.ContainsFunc(s.originals, found.isDead)
 	if buries { // No consumer may get a copy before it is dead.
 		if _, _, err := in.suspend(ctx, suspension, noMessage); err != nil {

@@ -192,7 +192,7 @@ func (s service) CountMessageMove(ctx context.Context, req *connect.Request[tier
 			out.NextPartition, out.NextAddress = at.partition, max(at.address, 1)
 			break
 		}
-		in := groupPart{s.Services, p.source.Name, p.Group, at.partition}
+		in := groupPart{Services: s.Services, queue: p.source.Name, group: p.Group, partition: at.partition}
 		page, next, err := choice.page(ctx, in, at.address, uint64(queue.MaxAddress), maxPage, false)
 		if err != nil {
 			return nil, err

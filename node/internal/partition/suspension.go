@@ -21,9 +21,15 @@ var errSuspended = errors.New("the group's deliveries are suspended")
 // zero value is ready, and safe for concurrent use.
 type suspensions struct {
 	mu       sync.Mutex
-	until    map[string]time.Time // by group
-	changed  chan struct{}        // closed at the next change of until; nil if nobody waits
+	until    map[suspension]time.Time
+	changed  chan struct{} // closed at the next change of until; nil if nobody waits
 	admitted map[*admittedReceive]struct{}
+}
+
+// suspension is one caller's suspension of a group.
+type suspension struct {
+	group string
+	id    uint64
 }
 
 // admittedReceive is a receive that may lease messages.
@@ -33,23 +39,23 @@ type admittedReceive struct {
 	left      chan struct{} // closed when it leases nothing any more; nil if nobody waits
 }
 
-// set suspends a group for a time from now on, or with 0 resumes it. It returns when no receive can lease a message of
-// a suspended group any more.
-func (s *suspensions) set(ctx context.Context, group string, d time.Duration) error {
+// set lets a suspension last for a time from now on, or with 0 ends it. It returns when no receive can lease a message
+// of a suspended group any more.
+func (s *suspensions) set(ctx context.Context, which suspension, d time.Duration) error {
 	var leaving []chan struct{}
 	s.mu.Lock()
 	now := time.Now()
 	if s.until == nil {
-		s.until = map[string]time.Time{}
+		s.until = map[suspension]time.Time{}
 	}
-	s.until[group] = now.Add(d)
-	maps.DeleteFunc(s.until, func(_ string, end time.Time) bool { return !end.After(now) })
+	s.until[which] = now.Add(d)
+	maps.DeleteFunc(s.until, func(_ suspension, end time.Time) bool { return !end.After(now) })
 	if s.changed != nil {
 		close(s.changed)
 		s.changed = nil
 	}
 	for r := range s.admitted {
-		if d > 0 && r.group == group {
+		if d > 0 && r.group == which.group {
 			if r.left == nil {
 				r.left = make(chan struct{})
 			}
@@ -72,11 +78,18 @@ func (s *suspensions) set(ctx context.Context, group string, d time.Duration) er
 func (s *suspensions) admit(r *admittedReceive) (left time.Duration, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if end, ok := s.until[r.group]; ok && end.After(time.Now()) {
+	for which, end := range s.until {
+		if remaining := time.Until(end); remaining <= 0 {
+			delete(s.until, which)
+		} else if which.group == r.group {
+			left = max(left, remaining)
+		}
+	}
+	if left > 0 {
 		if s.changed == nil {
 			s.changed = make(chan struct{})
 		}
-		return time.Until(end), s.changed
+		return left, s.changed
 	}
 	if s.admitted == nil {
 		s.admitted = map[*admittedReceive]struct{}{}
@@ -135,9 +148,9 @@ func (g Group) ActSuspended(ctx context.Context, turns SearchTurns, r api.Act) (
 		if err != nil {
 			return nil, err
 		}
-		return out, p.suspended.set(ctx, name, 0)
+		return out, p.suspended.set(ctx, suspension{name, r.SuspendID}, 0)
 	}
-	if err := p.suspended.set(ctx, name, *r.Suspend); err != nil {
+	if err := p.suspended.set(ctx, suspension{name, r.SuspendID}, *r.Suspend); err != nil {
 		return nil, err
 	}
 	// A message whose ack is under way is neither leased nor finished, so the search would call it ready.

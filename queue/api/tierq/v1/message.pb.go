@@ -574,7 +574,9 @@ type ActOnMessagesRequest struct {
 	// Suspends the group's deliveries in the partition before the action, for at most 10,000 ms. If set to 0, ends a
 	// suspension after the action. Receives wait meanwhile. A suspension also ends if the group's home changes. It needs
 	// addresses, and lets a message move keep consumers from the messages that it is copying.
-	SuspendMs     *uint32 `protobuf:"varint,20,opt,name=suspend_ms,json=suspendMs,proto3,oneof" json:"suspend_ms,omitempty"`
+	SuspendMs *uint32 `protobuf:"varint,20,opt,name=suspend_ms,json=suspendMs,proto3,oneof" json:"suspend_ms,omitempty"`
+	// Tells the suspensions of different callers apart. Deliveries resume when all of them have ended.
+	SuspendId     uint64 `protobuf:"varint,21,opt,name=suspend_id,json=suspendId,proto3" json:"suspend_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -696,6 +698,13 @@ func (x *ActOnMessagesRequest) GetToAddress() uint64 {
 func (x *ActOnMessagesRequest) GetSuspendMs() uint32 {
 	if x != nil && x.SuspendMs != nil {
 		return *x.SuspendMs
+	}
+	return 0
+}
+
+func (x *ActOnMessagesRequest) GetSuspendId() uint64 {
+	if x != nil {
+		return x.SuspendId
 	}
 	return 0
 }
@@ -918,7 +927,7 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\x0enext_partition\x18\x02 \x01(\rR\rnextPartition\x12!\n" +
 	"\fnext_address\x18\x03 \x01(\x04R\vnextAddress\x12\x1a\n" +
 	"\bsearched\x18\x04 \x01(\x04R\bsearched\x12\x1a\n" +
-	"\bprogress\x18\x05 \x01(\x01R\bprogress\"\xca\x03\n" +
+	"\bprogress\x18\x05 \x01(\x01R\bprogress\"\xe9\x03\n" +
 	"\x14ActOnMessagesRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
@@ -935,7 +944,9 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"to_address\x18\f \x01(\x04R\ttoAddress\x12\"\n" +
 	"\n" +
-	"suspend_ms\x18\x14 \x01(\rH\x01R\tsuspendMs\x88\x01\x01B\f\n" +
+	"suspend_ms\x18\x14 \x01(\rH\x01R\tsuspendMs\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"suspend_id\x18\x15 \x01(\x04R\tsuspendIdB\f\n" +
 	"\n" +
 	"_partitionB\r\n" +
 	"\v_suspend_ms\"d\n" +
