@@ -118,9 +118,12 @@ change group b/g
   groups: [{name: g, start: latest, dead_letter_queue: "", delays: [], backoff: 1m}, {name: late, start: latest}]`))
 	require.Equal(f.t, []string{"2"}, f.rows("partitions", "queue list --prefix a"))
 	require.Equal(f.t, []string{"g 1", "late 0"}, f.rows("group unfinished", "group list a"))
+	result, notes, _ := strings.Cut(f.apply("queues: {name: a, paused: false}", "--json"), "\n")
 	require.JSONEq(f.t, `{"dry_run": false, "unchanged": 0, "changes": [{"action": "change", "kind": "queue",
-		"tenant": "default", "queue": "a", "options": [{"option": "paused", "old": "true", "new": "false"}]}]}`,
-		f.apply("queues: {name: a, paused: false}", "--json"))
+		"tenant": "default", "queue": "a", "options": [{"option": "paused", "old": "true", "new": "false"}]}],
+		"not_in_file": [{"kind": "group", "tenant": "default", "queue": "a", "group": "g"},
+		{"kind": "group", "tenant": "default", "queue": "a", "group": "late"}]}`, result)
+	require.Regexp(f.t, `^.*lacks group g of queue a.*\n.*lacks group late of queue a.*\n$`, notes)
 	require.Len(f.t, f.rows("group", "group list a"), 2, "nothing is deleted")
 }
 

@@ -166,7 +166,8 @@ func TestTheManualListsWhatDeletes(t *testing.T) {
 		assert.True(t, row[2] == "" || flags.Lookup(row[2]) != nil, "%s lacks --%s", row[1], row[2])
 	}
 	deletes := regexp.MustCompile(`^(?i)(delete|purge|remove|cancel|reset|prune|drop|clear)`)
-	keepsMessages := regexp.MustCompile(`(?i)tenant|schedule|host|redrive|dead cancel|move\b.*cancel|CancelMessageMove`)
+	keepsMessages := regexp.MustCompile(
+		`(?i)tenant|schedule|host|redrive|dead cancel|move\b.*cancel|CancelMessageMove|snapshot prune`)
 	eachCommand(rootCommand(&cli.App{}), func(c *cobra.Command) {
 		if deletes.MatchString(c.Name()) && !keepsMessages.MatchString(c.CommandPath()) {
 			assert.Contains(t, commands, c.CommandPath())

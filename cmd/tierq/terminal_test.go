@@ -87,6 +87,8 @@ func testExportEscapesHiddenCharacters(t *testing.T) {
 		require.NotContains(t, file, "\u200d", line)
 		require.Contains(t, file, "ü日本", line)
 		require.Contains(t, file, `a\u202eb`, line)
-		require.Equal(t, "0 created, 0 changed, 3 unchanged\n", typed("apply -f -", file), file)
+		applied := typed("apply -f -", file)
+		requirePlain(t, applied)
+		require.Regexp(t, `^0 created, 0 changed, 3 unchanged\n.*it has an invisible character.*\n$`, applied, file)
 	}
 }
