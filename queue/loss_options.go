@@ -154,10 +154,11 @@ func (o *optionLoss) remove(size uint64) {
 }
 
 func (o *optionLoss) isBeyondKeeping(a Address, h *messageHead) bool {
-	if a <= o.meta.backlog.to {
-		return o.meta.keptUntil(o.meta.backlog.since) <= o.Now
+	since := o.meta.agesFrom(a, unmatchedEntry{published: h.stamp})
+	if o.meta.FormatLevel >= LevelEnds {
+		since = max(since, h.visibleAt)
 	}
-	return o.beyondBound > 0 || o.meta.keptUntil(h.stamp) <= o.Now
+	return a > o.meta.backlog.to && o.beyondBound > 0 || o.meta.keptUntil(since) <= o.Now
 }
 
 // expires reports whether a message of SQS is too old for the new TTL. Other messages keep the TTL that they have.

@@ -138,7 +138,8 @@ func (m *Member) Behind(shard uint64, need uint32) (older, unheard uint64) {
 	p, _ := v.Placement(shard)
 	// One version brought each pair of levels, and no earlier version can read such a catalog.
 	proven := need <= queue.LevelCollect && v.Reached(catalog.LevelForget) ||
-		need <= queue.LevelKeep && v.Reached(catalog.LevelKeep)
+		need <= queue.LevelKeep && v.Reached(catalog.LevelKeep) ||
+		need <= queue.LevelEnds && v.Reached(catalog.LevelMessageMoves)
 	for _, h := range v.Hosts() {
 		if h.ID == m.id || h.Role != catalog.HostFull {
 			continue
