@@ -36,12 +36,17 @@ func AddStateColumns(t *cli.Table, groups []*tierqv1.Group, before ...string) {
 		t.Rows[i], accounts[i] = append(t.Rows[i], StateCells(g.Account)...), g.Account
 	}
 	AddDispatchColumns(t, accounts)
-	cli.AddColumnIfUsed(t, "EXPIRED", groups, func(g *tierqv1.Group) uint64 { return g.Ends.GetExpired() })
-	cli.AddColumnIfUsed(t, "DROPPED", groups, func(g *tierqv1.Group) uint64 { return g.Ends.GetDropped() })
 	t.Terminal = &cli.TerminalView{
 		First:   append(before, StatesInOrder...),
 		Headers: map[string]string{"RETRYING": "", "IN_BACKOFF": "RETRYING", "WAITING": "RECEIVES"},
 	}
+}
+
+// AddLossColumns appends the columns EXPIRED and DROPPED to a table with one row for each group. Each column is left
+// out if no group has such messages.
+func AddLossColumns(t *cli.Table, groups []*tierqv1.Group) {
+	cli.AddColumnIfUsed(t, "EXPIRED", groups, func(g *tierqv1.Group) uint64 { return g.Ends.GetExpired() })
+	cli.AddColumnIfUsed(t, "DROPPED", groups, func(g *tierqv1.Group) uint64 { return g.Ends.GetDropped() })
 }
 
 // AddEndColumns appends what has become of a group's messages to a table of one row. The table has the columns DEAD

@@ -66,6 +66,7 @@ func GroupTableByPartition(gs []*tierqv1.Group, split bool) *cli.Table {
 	}
 	AddStateColumns(t, gs, "GROUP", "PARTITION", "ID", "HOME", "EPOCH", "FLOOR", "UNFINISHED")
 	addFilters(t, gs)
+	AddLossColumns(t, gs)
 	return t
 }
 

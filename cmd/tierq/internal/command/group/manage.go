@@ -185,6 +185,7 @@ func groupLag(a *cli.App) *cobra.Command {
 					g.GetParked().GetName()))
 			}
 			view.AddStateColumns(t, gs, "GROUP", "PARTITION", "UNFINISHED")
+			view.AddLossColumns(t, gs)
 			return a.Print(t)
 		}),
 	}
