@@ -2925,7 +2925,7 @@ type Group struct {
 	// True if the filter has not been applied to the newest messages yet. unfinished and account still count all of those
 	// messages.
 	Sifting bool `protobuf:"varint,35,opt,name=sifting,proto3" json:"sifting,omitempty"`
-	// What has become of the group's messages. Absent in the answer of an older host.
+	// What has become of the group's messages. Absent if a host does not report it.
 	Ends *GroupEnds `protobuf:"bytes,36,opt,name=ends,proto3" json:"ends,omitempty"`
 	// True if an unfinished message of the group has expired or was dropped within the last hour.
 	LostLately    bool `protobuf:"varint,37,opt,name=lost_lately,json=lostLately,proto3" json:"lost_lately,omitempty"`
