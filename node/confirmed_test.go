@@ -70,6 +70,24 @@ func TestAConfirmedCommandBindsALaggingHome(t *testing.T) {
 	})
 }
 
+func TestADeletedQueueTakesNoPublishAtALaggingHost(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f := openFaultFleet(t, layoutOf{full: 3}, time.Minute)
+		var asked, lagging *Node
+		for _, n := range f.full() {
+			if n.member.LeadsCatalog() {
+				asked = n
+			} else {
+				lagging = n
+			}
+		}
+		f.deaf(lagging.id, faultnet.Rule{Delay: 300 * time.Millisecond, Only: faultnet.Entries})
+		require.NoError(t, asked.DeleteQueue(f.ctx, "q"))
+		_, err := lagging.Publish(f.ctx, api.Publish{Queue: "q", Publish: queue.Publish{Messages: []queue.Message{{}}}})
+		require.True(t, code.Is(err, code.UnknownQueue), "%v", err)
+	})
+}
+
 // lateChange cancels, reschedules or removes one delayed message, and says whether that was confirmed.
 type lateChange func(ctx context.Context, c *client.Client, address uint64) bool
 
@@ -125,6 +143,9 @@ func TestLateChangesBind(t *testing.T) {
 		random := rand.New(rand.NewPCG(testseed.Or(t, 1), 0))
 		for i := range n {
 			at := due(i).Add(-time.Duration(random.Int64N(int64(30 * time.Millisecond))))
+			if i < len(lateChangeKinds) { // One change of each kind is certain to come too late.
+				at = due(i).Add(time.Second)
+			}
 			changes.Go(func() {
 				if ctxtime.Sleep(f.ctx, time.Until(at)) == nil {
 					confirmed[i] = lateChangeKinds[i%len(lateChangeKinds)](f.ctx, c, stored[i].Address)
@@ -164,7 +185,8 @@ func TestLateChangesBind(t *testing.T) {
 		}
 		t.Logf("cancels, reschedules and removals: %+v", counts)
 		for _, count := range counts {
-			require.True(t, count.Confirmed > 0 && count.Delivered > 0, "the changes race with the deliveries")
+			require.True(t, count.Confirmed > 0 && count.Delivered > 0, "each kind has both outcomes")
 		}
+		require.Greater(t, counts[0].Delivered, 1, "the cancels race with the deliveries")
 	})
 }

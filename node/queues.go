@@ -148,7 +148,7 @@ func (n *Node) DeleteQueue(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return n.raft.DeleteQueue(ctx, catalog.DeleteQueue{OperationID: partition.Operation(0), Tenant: q.Tenant, Name: name, ExpectedID: q.ID})
+	return n.member.DeleteQueue(ctx, q)
 }
 
 // ConfigureQueue implements api.Backend: the catalog decides, then the shards follow.

@@ -3,6 +3,7 @@ package fleet
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
 
@@ -46,37 +47,65 @@ func (m *Member) appliedAt(host uint64) peerv1connect.AppliedServiceClient {
 // AwaitOptionsEverywhere is AwaitOptions on all hosts with a full replica of the queue. If the queue is paused, a host
 // that does not answer is waited out, so that no home delivers after the call.
 func (m *Member) AwaitOptionsEverywhere(ctx context.Context, q catalog.Queue) error {
-	others := map[uint64]bool{}
-	for _, shard := range m.View().AllShards(q) {
-		for _, r := range m.FullReplicas(shard) {
-			others[r.Host] = true
-		}
-	}
-	delete(others, m.id)
-	asking, cancel := context.WithTimeout(ctx, homeLeaseWait)
-	defer cancel()
-	var all sync.WaitGroup
-	silent := make(chan uint64, len(others))
-	for host := range others {
-		all.Go(func() {
-			if m.Alive(host) {
-				req := connect.NewRequest(&peerv1.AwaitOptionsRequest{QueueId: q.ID})
-				if _, err := m.appliedAt(host).AwaitOptions(asking, req); err == nil {
-					return
-				}
-			}
-			silent <- host
-		})
-	}
+	answers := m.tellHolders(ctx, q.ID, m.otherHolders(q))
 	m.AwaitOptions(ctx, q)
-	if all.Wait(); len(silent) == 0 || !q.Options.Paused {
+	silent := answers()
+	if silent == 0 || !q.Options.Paused {
 		return nil
 	}
 	if ctxtime.Sleep(ctx, homeLeaseWait); ctx.Err() != nil {
 		return code.Maybe(code.DeadlineExceeded, ctx.Err(),
-			"the queue is paused, but host %d has not confirmed that, and may deliver for another second", <-silent)
+			"the queue is paused, but host %d has not confirmed that, and may deliver for another second", silent)
 	}
 	return nil
+}
+
+// DeleteQueue deletes a queue, and waits until the reachable hosts of its full replicas know that. Such a host would
+// otherwise confirm publishes to the deleted queue, which are meant for a new queue of that name.
+func (m *Member) DeleteQueue(ctx context.Context, q catalog.Queue) error {
+	holders := m.otherHolders(q)
+	err := m.raft.DeleteQueue(ctx,
+		catalog.DeleteQueue{OperationID: partition.Operation(0), Tenant: q.Tenant, Name: q.Name, ExpectedID: q.ID})
+	if err == nil {
+		m.tellHolders(ctx, q.ID, holders)()
+	}
+	return err
+}
+
+// otherHolders returns the other hosts that have a full replica of a queue.
+func (m *Member) otherHolders(q catalog.Queue) map[uint64]bool {
+	hosts := map[uint64]bool{}
+	for _, shard := range m.View().AllShards(q) {
+		for _, r := range m.FullReplicas(shard) {
+			hosts[r.Host] = true
+		}
+	}
+	delete(hosts, m.id)
+	return hosts
+}
+
+// tellHolders asks hosts to follow the catalog's latest record of a queue. The function that it returns waits for their
+// answers, and returns a host that has not answered in time, or 0.
+func (m *Member) tellHolders(ctx context.Context, queueID uint64, hosts map[uint64]bool) (wait func() (silent uint64)) {
+	ctx, cancel := context.WithTimeout(ctx, homeLeaseWait)
+	var all sync.WaitGroup
+	var silent atomic.Uint64
+	for host := range hosts {
+		all.Go(func() {
+			if m.Alive(host) {
+				req := connect.NewRequest(&peerv1.AwaitOptionsRequest{QueueId: queueID})
+				if _, err := m.appliedAt(host).AwaitOptions(ctx, req); err == nil {
+					return
+				}
+			}
+			silent.Store(host)
+		})
+	}
+	return func() uint64 {
+		defer cancel()
+		all.Wait()
+		return silent.Load()
+	}
 }
 
 // appliedService implements the peer API's AppliedService.
