@@ -122,6 +122,8 @@ func (g groupPart) leaving(ctx context.Context, page []found) (map[uint64]bool, 
 	if err != nil || group.GetConfig().GetDeadLetterQueue() == "" && group.GetExports() == 0 {
 		return nil, err
 	}
+	// A pending letter stays in a group that no longer has a dead-letter queue.
+	drains := group.GetConfig().GetDeadLetterQueue() != "" && group.GetParked() == nil
 	leaving := map[uint64]bool{}
 	for _, m := range page {
 		leaving[m.GetAddress()] = m.isDead() // A letter that the list lacks has left already.
@@ -137,7 +139,7 @@ func (g groupPart) leaving(ctx context.Context, page []found) (map[uint64]bool, 
 		}
 		for _, d := range out.GetDeadLetters() {
 			state := d.GetExportState()
-			leaving[d.GetAddress()] = state == "exporting" || state == "pending" && group.GetParked() == nil
+			leaving[d.GetAddress()] = state == "exporting" || state == "pending" && drains
 		}
 		from = out.GetNextAddress()
 	}
