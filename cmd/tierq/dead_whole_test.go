@@ -217,7 +217,7 @@ func testRestoredLettersReachTheirDeadLetterQueue(t *testing.T) {
 	p.do("message bury q --group w --all")
 	p.await("dead-letters-parked", "group explain q w")
 	require.NotContains(t, p.do("snapshot save --all "+dir), "may lack")
-	require.NotContains(t, p.do("snapshot restore --replace --queue dead "+dir), "live queue")
+	require.NotContains(t, p.do("snapshot restore --replace --queue dead "+dir), "go to the live queue")
 	p.prints("go to the live queue dead", "snapshot restore --replace --queue q "+dir)
 	p.do("queue configure dead --max-messages 100")
 	require.Equal(t, numberedBodies(5), p.take("dead", "", 5, ""))

@@ -29,6 +29,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		tenant-create tenant-delete tenant-put token-create token-revoke init init-add init-renew snapshot-run work
 		snapshot-prune`)
 	strict := strings.Fields(`
+		add paused
 		abort accept accept-clock ack all as atomic cancel catalog consumer delay dry-run due every expect-last file
 		follow for from from-tenant group header hold home host key limit lines lost max min-idle missed moved older
 		other partition partitions priority queue raw reason release replace replicas role since skip-if-pending sqs

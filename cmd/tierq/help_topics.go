@@ -180,5 +180,6 @@ tierq snapshot prune /var/backups/tierq --keep 2`,
 tierq snapshot save --all backup/monday
 tierq snapshot save --all --base backup/monday backup/tuesday   # incremental`,
 	"snapshot restore": `
+tierq snapshot restore backup/monday --add --dry-run
 tierq snapshot restore backup/monday --queue orders --as orders-old`,
 }

@@ -261,5 +261,6 @@ func testRestoreIntoANewFleet(t *testing.T) {
 	_, notes = fresh.ok("snapshot restore", latest)
 	require.NotContains(t, notes, "token create")
 
-	require.Contains(t, lost.refused("snapshot restore", latest), "queue trail exists", "that of shop")
+	lost.ok("send shop/trail new")
+	require.Contains(t, lost.refused("snapshot restore", latest), "queue shop/trail is left out", "it is no audit log")
 }

@@ -27,7 +27,7 @@ type labelSpec struct {
 const createdLabel = "sqs.CreatedTimestamp"
 
 // pastLabels record what has happened to a queue, and define nothing. No file has them, and they stay.
-var pastLabels = []string{"sqs.LastModifiedTimestamp", "sqs.purged"}
+var pastLabels = []string{"sqs.LastModifiedTimestamp", "sqs.purged", "tierq.restored"}
 
 func (f *File) checkLabels(q *queueSpec) {
 	keys, sound := map[string]string{}, true

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/code"
 )
 
 // A fleet with trail.create records its first restore in an audit log of its own. So a restore of whole tenants gives
@@ -41,7 +40,7 @@ func overview(ctx context.Context, c Client) *tierqv1.OverviewResponse {
 
 // createdAuditLog returns the audit log that the hosts create, or nil. If they have yet to create its tenant, it does
 // so in the same way, so that saved quotas cannot keep one of the two logs out.
-func (f Fleet) createdAuditLog(ctx context.Context) (*tierqv1.Trail, error) {
+func (f Fleet) createdAuditLog(ctx context.Context, dryRun bool) (*tierqv1.Trail, error) {
 	var log *tierqv1.Trail
 	err := f.As(ctx, "", func(c Client) error {
 		log = overview(ctx, c).GetTrail()
@@ -51,7 +50,7 @@ func (f Fleet) createdAuditLog(ctx context.Context) (*tierqv1.Trail, error) {
 		return nil, err
 	}
 	have, err := f.tenants(ctx)
-	if err == nil && have[log.Tenant] == nil {
+	if err == nil && have[log.Tenant] == nil && !dryRun {
 		err = f.put(ctx, log.Tenant, Quotas{})
 	}
 	return log, err
@@ -66,43 +65,30 @@ func besideAuditLog(r *tierqv1.Restore) *tierqv1.Restore {
 // has named keeps its name.
 func (r *tenantRestore) savedAuditLog(log *tierqv1.Trail) *job {
 	i := slices.IndexFunc(r.jobs, func(j *job) bool { return j.id.Name == log.GetQueue() })
-	if i < 0 || r.jobs[i].finished || r.jobs[i].o.oneQueue() {
+	if i < 0 || r.jobs[i].out.Before || r.jobs[i].o.oneQueue() {
 		return nil
 	}
 	return r.jobs[i]
 }
 
-// beginTakenOf is beginTaken, but the live audit log does not stand in the way of the saved one. created is the result
-// of createdAuditLog.
-func (f Fleet) beginTakenOf(ctx context.Context, c Client, r *tenantRestore, created *tierqv1.Trail) error {
-	j := r.savedAuditLog(created)
-	if j == nil || created.GetTenant() != r.tenant {
-		err := beginTaken(ctx, c, r.jobs)
-		if !code.Is(err, code.QueueExistsMismatch) {
-			return err
-		}
-		if j = r.savedAuditLog(auditLogIn(ctx, c, r.into)); j == nil {
-			return err
-		}
-	}
-	name := j.id.Name
-	j.id = besideAuditLog(j.id)
-	j.label = FullName(r.into, j.id.Name)
-	if err := beginTaken(ctx, c, r.jobs); err != nil {
+// planTenant is plan, but the live audit log does not stand in the way of the saved one. created is the result of
+// createdAuditLog.
+func (f Fleet) planTenant(ctx context.Context, c Client, r *tenantRestore, created *tierqv1.Trail) error {
+	if err := plan(ctx, c, r.jobs); err != nil {
 		return err
 	}
-	f.notef("%s is this fleet's audit log: the saved one is restored as %s", FullName(r.into, name), j.label)
-	return nil
-}
-
-// restoresOf lists the restores that may be under way for a share.
-func (m *Manifest) restoresOf(ctx context.Context, c Client, s share, o RestoreOptions) (all []*tierqv1.Restore) {
-	auditLog := auditLogIn(ctx, c, s.into).GetQueue()
-	for _, q := range s.queues {
-		r := m.restoreOf(q, o)
-		if all = append(all, r); r.Name == auditLog && !o.oneQueue() {
-			all = append(all, besideAuditLog(r))
+	j := r.savedAuditLog(created)
+	if j == nil || created.GetTenant() != r.tenant {
+		if !slices.ContainsFunc(r.jobs, func(j *job) bool { return j.out.Outcome != Created && !j.out.Before }) {
+			return nil
+		}
+		if j = r.savedAuditLog(auditLogIn(ctx, c, r.into)); j == nil || j.out.Outcome == Created {
+			return nil
 		}
 	}
-	return all
+	name := j.label
+	j.rename(r.into, besideAuditLog(j.id))
+	j.addition, j.failure, j.out.Warning, j.out.Partitions = nil, nil, "", len(j.q.Partitions)
+	f.notef("%s is this fleet's audit log: the saved one is restored as %s", name, j.label)
+	return plan(ctx, c, []*job{j})
 }

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -36,6 +37,16 @@ type Fleet struct {
 func (f Fleet) notef(format string, args ...any) {
 	if f.Note != nil {
 		f.Note(fmt.Sprintf(format, args...))
+	}
+}
+
+// notefInTurn returns a notef for jobs that run in parallel.
+func (f Fleet) notefInTurn() func(format string, args ...any) {
+	var mu sync.Mutex
+	return func(format string, args ...any) {
+		mu.Lock()
+		defer mu.Unlock()
+		f.notef(format, args...)
 	}
 }
 

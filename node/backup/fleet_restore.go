@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/tierq/tierq/internal/advice"
-	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -42,69 +41,75 @@ func (f Fleet) open(ctx context.Context, dir string, o RestoreOptions) (*Manifes
 	return nil, nil, err
 }
 
-// Restore brings the queues of a backup into their tenants, or into f.Tenant, and makes the tenants that are missing.
-// Damage, a taken name and a quota that is too low are refused before anything is created, except for the audit log's
-// tenant, if the hosts are about to create it. Restore may be repeated after any failure: it goes on with what is
-// there. A queue whose name belongs to the fleet's live audit log is restored beside that log.
+// Restore is RestoreEach, but returns only the queues that are restored.
 func (f Fleet) Restore(ctx context.Context, dir string, o RestoreOptions) ([]Restored, error) {
+	return onlyRestored(f.RestoreEach(ctx, dir, o))
+}
+
+// RestoreEach brings the queues of a backup into their tenants, or into f.Tenant, and makes the tenants that are
+// missing. It returns the outcome of each queue. Damage and a quota that is too low are refused before anything is
+// created, except for the audit log's tenant, if the hosts are about to create it. Live queues are treated as by the
+// function Restore, but a queue whose name belongs to the fleet's live audit log is restored beside that log.
+// RestoreEach may be repeated after any failure: it goes on with what is there.
+func (f Fleet) RestoreEach(ctx context.Context, dir string, o RestoreOptions) ([]Restored, error) {
 	dir = pinned(dir)
 	m, shares, err := f.open(ctx, dir, o)
 	if err != nil {
 		return nil, err
 	}
+	notef := f.notefInTurn()
 	var restores []*tenantRestore
+	var jobs []*job
 	for _, s := range shares {
-		jobs, damage := m.jobs(dir, s.into, s.queues, o)
-		restores, err = append(restores, &tenantRestore{share: s, jobs: jobs}), errors.Join(err, damage)
+		r := &tenantRestore{share: s, jobs: m.jobs(dir, s.into, s.queues, o, notef)}
+		restores, jobs = append(restores, r), append(jobs, r.jobs...)
 	}
-	if err != nil {
+	if err := measure(jobs); err != nil {
 		return nil, err
 	}
 	if left := len(m.Tenants) - len(shares); left > 0 {
 		f.notef("the restore takes from tenant %s only: %d other tenants of the backup are left out",
 			shares[0].from.Name, left)
 	}
-	have, err := f.prepare(ctx, restores)
+	have, err := f.plan(ctx, restores, o.DryRun)
 	if err != nil {
 		return nil, err
 	}
 	if o.Replace != 0 {
-		f.noteOrder(m, restores[0].jobs[0])
+		f.noteOrder(m, jobs[0])
 	}
-	var done []Restored
-	for _, r := range restores {
-		err := f.withRoom(ctx, r, have[r.tenant], func(c Client) error {
-			list, err := run(ctx, c, r.jobs)
-			for _, q := range list {
-				q.Tenant = r.tenant
-				done = append(done, q)
-			}
-			return err
-		})
-		if err != nil {
-			return done, err
-		}
+	if err := confirm(jobs, o, f.notef); err != nil {
+		return nil, err
 	}
-	return done, nil
+	if !o.DryRun {
+		err = f.carryOut(ctx, restores, have)
+		markUnfinished(jobs)
+	}
+	all, incomplete := report(jobs)
+	return all, cmp.Or(err, incomplete)
 }
 
 // noteOrder warns of replacing a dead-letter queue after its source, whose restored letters go there at once.
 func (f Fleet) noteOrder(m *Manifest, j *job) {
+	deadTo := map[string]bool{}
+	for _, c := range j.groups {
+		deadTo[c.DeadLetterQueue] = true
+	}
 	for _, q := range m.Queues {
-		if q.Tenant == j.q.Tenant && slices.Contains(j.deadTo, q.Name) {
+		if q.Tenant == j.q.Tenant && deadTo[q.Name] {
 			f.notef("the restored dead letters of %s go to the live queue %s: if you replace that queue too, do so "+
 				"first, because a later replacement deletes them", j.id.Name, q.Name)
 		}
 	}
 }
 
-// prepare checks all restores, then makes their tenants, and returns the fleet's tenants as they are afterwards.
-func (f Fleet) prepare(ctx context.Context, restores []*tenantRestore) (map[string]*tierqv1.Tenant, error) {
+// plan checks all restores and decides their outcomes. It returns the fleet's tenants.
+func (f Fleet) plan(ctx context.Context, restores []*tenantRestore, dryRun bool) (map[string]*tierqv1.Tenant, error) {
 	st, err := f.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	auditLog, err := f.createdAuditLog(ctx)
+	auditLog, err := f.createdAuditLog(ctx, dryRun)
 	if err != nil {
 		return nil, err
 	}
@@ -115,32 +120,47 @@ func (f Fleet) prepare(ctx context.Context, restores []*tenantRestore) (map[stri
 	fullHosts := len(slices.DeleteFunc(st.Hosts, func(h *tierqv1.Host) bool { return h.Role != "full" }))
 	for _, r := range restores {
 		r.tenant = cmp.Or(r.into, st.Tenant)
+		for _, j := range r.jobs {
+			j.out.Tenant = r.tenant
+		}
 		if have[r.tenant] == nil && r.into != "" {
 			if r.into != r.from.Name {
 				return nil, noTenant(r.into)
 			}
 			continue
 		}
-		if err := f.As(ctx, r.into, func(c Client) error { return f.beginTakenOf(ctx, c, r, auditLog) }); err != nil {
+		if err := f.As(ctx, r.into, func(c Client) error { return f.planTenant(ctx, c, r, auditLog) }); err != nil {
 			return nil, err
 		}
 		if err := r.admit(have[r.tenant], fullHosts); err != nil {
 			return nil, err
 		}
 	}
+	return have, nil
+}
+
+// carryOut makes the missing tenants, and then restores one tenant after another.
+func (f Fleet) carryOut(ctx context.Context, restores []*tenantRestore, have map[string]*tierqv1.Tenant) error {
 	for _, r := range restores {
 		if r.from.Name != "" && r.from.Name == r.into {
-			if err := f.ensureTenant(ctx, r.from, have[r.into]); err != nil {
-				return nil, err
+			if err := f.ensureTenant(ctx, r, have[r.into]); err != nil {
+				return err
 			}
 		}
 	}
-	return f.tenants(ctx)
+	have, err := f.tenants(ctx)
+	for _, r := range restores {
+		if err == nil {
+			err = f.withRoom(ctx, r, have[r.tenant], func(c Client) error { return run(ctx, c, r.jobs) })
+		}
+	}
+	return err
 }
 
 // ensureTenant makes a saved tenant if have is nil. The default tenant is never missing: it takes the saved quotas as
-// long as it has neither queues nor quotas.
-func (f Fleet) ensureTenant(ctx context.Context, saved Tenant, have *tierqv1.Tenant) error {
+// long as it has no quotas, and only queues that this restore adds to.
+func (f Fleet) ensureTenant(ctx context.Context, r *tenantRestore, have *tierqv1.Tenant) error {
+	saved := r.from
 	var note string
 	switch {
 	case have == nil:
@@ -148,7 +168,7 @@ func (f Fleet) ensureTenant(ctx context.Context, saved Tenant, have *tierqv1.Ten
 			advice.NewToken(saved.Name, "admin")
 	case quotasOf(have) == saved.Quotas:
 		return nil
-	case saved.Name == DefaultTenant && have.Queues == 0 && quotasOf(have) == Quotas{}:
+	case saved.Name == DefaultTenant && int(have.Queues) <= r.addedTo() && quotasOf(have) == Quotas{}:
 		note = "tenant %s was given its saved quotas"
 	default:
 		f.notef("tenant %s keeps its quotas, which differ from the saved ones in %s", saved.Name, ManifestFile)
@@ -191,20 +211,18 @@ func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
 		return noTenant(f.Tenant)
 	}
 	var removed atomic.Bool
+	notef := f.notefInTurn()
 	for _, s := range shares {
 		if s.into != "" && have[s.into] == nil {
 			continue
 		}
 		err = errors.Join(err, f.As(ctx, s.into, func(c Client) error {
-			restores := m.restoresOf(ctx, c, s, o)
-			return parallel.Do(len(restores), func(i int) error {
-				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: restores[i]})
-				if err == nil {
-					removed.Store(true)
-				} else if !code.Is(err, code.UnknownQueue) {
-					return err
-				}
-				return nil
+			auditLog := auditLogIn(ctx, c, s.into).GetQueue()
+			return eachJob(m.jobs(dir, s.into, s.queues, o, notef), func(j *job) error {
+				j.to = c
+				found, err := j.abort(ctx, c, j.id.Name == auditLog && !o.oneQueue())
+				removed.CompareAndSwap(false, found)
+				return err
 			})
 		}))
 	}
@@ -212,4 +230,16 @@ func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
 		return code.New(code.UnknownQueue, "no restore of this backup is under way: give the flags of the restore")
 	}
 	return err
+}
+
+// abort removes whatever an unfinished restore has made for the job, and reports whether there was anything.
+func (j *job) abort(ctx context.Context, c Client, isAuditLog bool) (found bool, err error) {
+	found, err = abort(ctx, c, j.id)
+	var more bool
+	if to, ok := c.(liveTarget); err == nil && isAuditLog {
+		more, err = abort(ctx, c, besideAuditLog(j.id))
+	} else if err == nil && ok {
+		more, err = j.abortAddition(ctx, to)
+	}
+	return found || more, err
 }

@@ -32,7 +32,7 @@ func (r *tenantRestore) excess(t *tierqv1.Tenant, fullHosts int) []demand {
 	var queues, partitions, bytes, groups uint64
 	hosts := uint64(max(fullHosts, 1))
 	for _, j := range r.jobs {
-		if !j.taken {
+		if j.needsRoom() {
 			queues++
 			partitions += uint64(len(j.q.Partitions))
 			bytes += j.usage.Charged()
@@ -66,13 +66,25 @@ func clamp(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 // tolerates says whether the restore may exceed a quota: it may if it only brings back the tenant as it was saved. A
 // tenant can be above a quota that was lowered, or above a default that is newer than its data.
 func (r *tenantRestore) tolerates(t *tierqv1.Tenant, d demand) bool {
-	others := int(t.GetQueues())
+	others := int(t.GetQueues()) - r.addedTo()
 	for _, j := range r.jobs {
-		if j.finished {
+		if j.out.Before && j.addition == nil {
 			others--
 		}
 	}
 	return others <= 0 && !d.chosen && cmp.Or(r.from.Name, r.tenant) == r.tenant
+}
+
+// addedTo counts the live queues that get saved messages, and their temporary queues.
+func (r *tenantRestore) addedTo() (queues int) {
+	for _, j := range r.jobs {
+		if j.addition != nil {
+			if queues++; j.addition.imported {
+				queues++
+			}
+		}
+	}
+	return queues
 }
 
 // admit refuses a restore that exceeds a quota of t and may not. T is nil if the tenant is not known.

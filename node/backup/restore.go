@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/tierq/tierq/internal/parallel"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -39,21 +37,39 @@ type RestoreOptions struct {
 	Progress            Progress
 	// FromTenant is the only tenant of the backup to take queues from; empty: any.
 	FromTenant string
+	// Add brings the saved messages also into a live queue that is in use. Without Add, such a queue is left out.
+	Add bool
+	// Paused leaves the saved groups paused, also those that the live queue has already.
+	Paused bool
+	// DryRun only reports what the restore would do.
+	DryRun bool
+	// Confirm gets the warnings about lost, doubled or reordered messages before anything is changed. Its error ends
+	// the restore. It may be nil.
+	Confirm func(warnings []string) error
 }
 
-// Restored is one queue that Restore has restored. Before says that it was complete when Restore began.
+// Restored is what a restore has done with one queue. Before says that it was complete when the restore began.
 type Restored struct {
 	Name       string
 	QueueID    uint64
 	Partitions int
 	Messages   uint64
 	Before     bool
-	// Tenant is the tenant that has the queue now; only Fleet.Restore sets it.
-	Tenant string
+	// Tenant is the tenant that has the queue now; only a Fleet sets it.
+	Tenant  string
+	Outcome Outcome
+	// Moved counts the messages that this restore has added to a live queue, once for each group.
+	Moved uint64
+	// Deleted counts what a replaced queue held. It is nil for every other outcome.
+	Deleted *tierqv1.Loss
+	// Warning says what the operator must know of the queue, or why the queue is not restored.
+	Warning string
 }
 
-// Restore brings queues of a backup into a fleet. It verifies all that it will restore before anything is created, and refuses
-// a name that is taken. It may be repeated after any failure: it goes on with what is there.
+// Restore brings queues of a backup into a fleet, and returns those that are restored. It verifies all that it will
+// restore before anything is created. A live queue of the same name gets the saved messages if it has never stored a
+// message, or with o.Add. Any other live queue is left out, and the error is QUEUE_EXISTS_MISMATCH once the other
+// queues are restored. Restore may be repeated after any failure: it goes on with what is there.
 // The queues go into the tenant of to, so they must be of one tenant; Fleet.Restore takes several.
 func Restore(ctx context.Context, to Target, dir string, o RestoreOptions) ([]Restored, error) {
 	m, err := Open(dir)
@@ -64,29 +80,45 @@ func Restore(ctx context.Context, to Target, dir string, o RestoreOptions) ([]Re
 	if err != nil {
 		return nil, err
 	}
-	jobs, err := m.jobs(dir, "", list, o)
+	jobs := m.jobs(dir, "", list, o, Fleet{}.notef)
+	if err = measure(jobs); err == nil {
+		err = plan(ctx, to, jobs)
+	}
 	if err == nil {
-		err = beginTaken(ctx, to, jobs)
+		err = confirm(jobs, o, Fleet{}.notef)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return run(ctx, to, jobs)
+	if !o.DryRun {
+		err = run(ctx, to, jobs)
+		markUnfinished(jobs)
+	}
+	all, incomplete := report(jobs)
+	return onlyRestored(all, cmp.Or(err, incomplete))
 }
 
-// jobs verifies and measures the queues that go into one tenant.
-func (m *Manifest) jobs(dir, into string, list []*Queue, o RestoreOptions) ([]*job, error) {
-	var jobs []*job
-	var errs []error
+// jobs returns a job for each queue that goes into one tenant.
+func (m *Manifest) jobs(dir, into string, list []*Queue, o RestoreOptions, notef func(string, ...any)) (jobs []*job) {
 	o.Progress = o.Progress.inTurn()
 	for _, q := range list {
-		j := &job{dir: dir, q: q, o: o, id: m.restoreOf(q, o), label: FullName(into, nameOf(q, o))}
-		for n := range q.Partitions {
-			errs = append(errs, q.Partitions[n].verify(dir, nil, j.measure))
-		}
+		j := &job{dir: dir, fleet: m.Fleet, q: q, o: o, notef: notef, out: Restored{Partitions: len(q.Partitions)}}
+		j.rename(into, m.restoreOf(q, o))
 		jobs = append(jobs, j)
 	}
-	return jobs, errors.Join(errs...)
+	return jobs
+}
+
+// measure verifies the files of the jobs, and notes what they contain.
+func measure(jobs []*job) error {
+	var errs []error
+	for _, j := range jobs {
+		j.groups, j.pausedSchedule = map[string]queue.GroupConfig{}, map[string]bool{}
+		for n := range j.q.Partitions {
+			errs = append(errs, j.q.Partitions[n].verify(j.dir, nil, j.measure))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func (m *Manifest) restoreOf(q *Queue, o RestoreOptions) *tierqv1.Restore {
@@ -146,18 +178,6 @@ func (m *Manifest) selected(o RestoreOptions) ([]*Queue, error) {
 	return shares[0].queues, nil
 }
 
-// beginTaken begins the jobs whose name is taken. They are done, replace a queue, or are refused, and then nothing has
-// been created.
-func beginTaken(ctx context.Context, to Target, jobs []*job) error {
-	return eachJob(jobs, func(j *job) (err error) {
-		j.to = to
-		if j.taken, err = j.exists(ctx); j.taken {
-			return j.begin(ctx)
-		}
-		return err
-	})
-}
-
 func eachJob(jobs []*job, step func(*job) error) error {
 	return parallel.Do(len(jobs), func(i int) error {
 		if err := step(jobs[i]); err != nil {
@@ -167,130 +187,57 @@ func eachJob(jobs []*job, step func(*job) error) error {
 	})
 }
 
-// run begins the jobs that beginTaken has left, and then completes all.
-func run(ctx context.Context, to Target, jobs []*job) (done []Restored, err error) {
-	err = eachJob(jobs, func(j *job) error {
-		if j.to = to; j.taken {
-			return nil
-		}
-		return j.begin(ctx)
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = eachJob(jobs, func(j *job) error {
-		r, err := j.run(ctx)
-		if err == nil {
-			j.result = &r
-		}
-		return err
-	})
+// run carries out planned jobs. It begins all whole queues before it loads any, so that a refusal comes early. The
+// additions come last, because the groups that they create may need a restored dead-letter queue. A failed addition
+// does not stop the others.
+func run(ctx context.Context, to Target, jobs []*job) error {
 	for _, j := range jobs {
-		if j.result != nil {
-			done = append(done, *j.result)
+		if j.to = to; j.addition != nil {
+			j.addition.to, _ = to.(liveTarget)
 		}
 	}
-	return done, err
-}
-
-// job restores one queue.
-type job struct {
-	to       Target
-	dir      string
-	q        *Queue
-	o        RestoreOptions
-	id       *tierqv1.Restore
-	label    string      // the queue's name in reports of progress
-	usage    queue.Usage // of all partitions
-	deadTo   []string    // the dead-letter queues of its groups
-	taken    bool
-	finished bool
-	result   *Restored // nil until the queue has its name
-}
-
-func (j *job) measure(key, value []byte) error {
-	if err := queue.VerifyPair(key, value); err != nil {
-		return err
-	}
-	if to := queue.DeadLetterQueueIn(key, value); to != "" && !slices.Contains(j.deadTo, to) {
-		j.deadTo = append(j.deadTo, to)
-	}
-	return j.usage.AddPair(key, value)
-}
-
-func (j *job) exists(ctx context.Context) (bool, error) {
-	_, err := j.to.LocateQueue(ctx, j.id.Name)
-	if code.Is(err, code.UnknownQueue) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-func (j *job) begin(ctx context.Context) error {
-	options, err := hex.DecodeString(j.q.Options)
-	if err != nil {
-		return err
-	}
-	req := &tierqv1.BeginRestoreRequest{Restore: j.id, Options: options, Replicas: j.q.Replicas, Witnesses: j.q.Witnesses, ReplaceQueueId: j.o.Replace}
-	req.Labels = j.q.Labels
-	if j.o.Replicas != 0 {
-		req.Replicas, req.Witnesses = j.o.Replicas, j.o.Witnesses
-	}
-	r, err := j.to.BeginRestore(ctx, req)
-	if err != nil {
-		return err
-	}
-	if len(req.Labels) > 0 && !r.Labelled {
-		return code.New(code.LimitReached, "the host knows no labels of queues: finish the upgrade, abort this "+
-			"restore, and start it again")
-	}
-	j.finished = r.Finished
-	if int(r.Partitions) != len(j.q.Partitions) {
-		return fmt.Errorf("the fleet has made %d partitions of %d", r.Partitions, len(j.q.Partitions))
-	}
-	return nil
-}
-
-func (j *job) run(ctx context.Context) (Restored, error) {
-	out := Restored{Name: j.id.Name, Partitions: len(j.q.Partitions), Before: j.finished}
-	if !j.finished {
-		for n := range j.q.Partitions {
-			if err := j.partition(ctx, n); err != nil {
-				return out, fmt.Errorf("partition %d: %w", n, err)
+	for _, step := range []func(*job, context.Context) error{(*job).beginWhole, (*job).loadWhole} {
+		err := eachJob(jobs, func(j *job) error {
+			if j.out.Outcome != Created && j.out.Outcome != Replaced {
+				return nil
 			}
-		}
-	}
-	r, err := j.to.FinishRestore(ctx, &tierqv1.FinishRestoreRequest{Restore: j.id, ReplaceQueueId: j.o.Replace})
-	if err != nil {
-		return out, err
-	}
-	out.QueueID = r.QueueId
-	return out, nil
-}
-
-// partition sends what is missing of one partition, and begins its new life.
-func (j *job) partition(ctx context.Context, n int) error {
-	if j.q.Partitions[n].Unborn {
-		return nil
-	}
-	st, err := j.to.RestoreStatus(ctx, &tierqv1.RestoreStatusRequest{Restore: j.id, Partition: uint32(n)})
-	if err != nil {
-		return err
-	}
-	if !st.Loaded && !st.Recovered {
-		c := &chunks{job: j, ctx: ctx, partition: n, next: st.NextChunk}
-		if err := c.send(); err != nil {
+			err := step(j, ctx)
+			if code.Is(err, code.QueueExistsMismatch) && j.out.Outcome == Created {
+				return j.planAgain(ctx)
+			}
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}
-	_, err = j.to.RecoverPartition(ctx, &tierqv1.RecoverPartitionRequest{Restore: j.id, Partition: uint32(n)})
-	return err
+	return eachJob(jobs, func(j *job) error {
+		if j.addition == nil {
+			return nil
+		}
+		if err := j.addition.run(ctx); err != nil {
+			j.fail(err)
+		}
+		j.done = true
+		return ctx.Err()
+	})
+}
+
+// markUnfinished gives the outcome Failed to the jobs that an error has stopped.
+func markUnfinished(jobs []*job) {
+	for _, j := range jobs {
+		if !j.done && j.out.Outcome != Unchanged && j.out.Outcome != LeftOut && j.out.Outcome != Failed {
+			j.out.Outcome, j.out.Deleted, j.out.Warning = Failed, nil, "the restore has stopped early"
+		}
+	}
 }
 
 // chunks cuts a stream into chunks, always the same ones, and sends those that the fleet has not got.
 type chunks struct {
 	job         *job
 	ctx         context.Context
+	restore     *tierqv1.Restore
+	edit        func(key, value []byte) []byte
 	partition   int
 	next        uint64 // the chunk that is due
 	number      uint64 // the chunk that is being filled
@@ -306,7 +253,7 @@ func (c *chunks) send() error {
 	// The file is verified once more as it is read; the last chunk, without which nothing counts, goes only then.
 	meter := meterOf(c.job.o.Progress, c.job.label, c.partition, p.TotalBytes())
 	err := p.verify(c.job.dir, meter, func(key, value []byte) error {
-		c.failed = c.take(key, value)
+		c.failed = c.take(key, c.edit(key, value))
 		return c.failed
 	})
 	if err = cmp.Or(c.failed, err); err != nil {
@@ -337,7 +284,7 @@ func (c *chunks) take(key, value []byte) error {
 
 func (c *chunks) flush(last bool) error {
 	if c.number >= c.next {
-		req := &tierqv1.ImportChunkRequest{Restore: c.job.id, Partition: uint32(c.partition), Chunk: c.number, Pairs: c.pairs}
+		req := &tierqv1.ImportChunkRequest{Restore: c.restore, Partition: uint32(c.partition), Chunk: c.number, Pairs: c.pairs}
 		if last {
 			req.Meta, req.Keys, req.Bytes = c.meta, c.keys, c.bytes
 		}

@@ -224,7 +224,7 @@ var rules = map[string]rule{
 		"cmd/tierq/internal/cmdline", "node", "node/api", "node/notation", "queue/api/tierq/v1", "queue/client",
 		"queue/code"}},
 	"cmd/tierq/internal/command/backup": {ours: []string{"cmd/tierq/internal/cli", "cmd/tierq/internal/cmdline",
-		"internal/escape", "node/backup", "queue/client", "queue/code"}},
+		"internal/escape", "node/backup", "queue/api/tierq/v1", "queue/client", "queue/code"}},
 	"cmd/tierq/internal/command/bench": {ours: []string{"cmd/tierq/internal/cli", "queue/api/tierq/v1", "queue/client",
 		"queue/code"}},
 	"cmd/tierq/internal/command/doctor": {ours: []string{"cmd/tierq/internal/cli", "internal/definitions", "node/api",
