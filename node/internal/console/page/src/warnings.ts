@@ -14,10 +14,13 @@ function respell(term: string): [ours: string, reasons: string[]] {
   return [name + choices.split('|').map(c => before + c + after).join('|'), [...reasons, 'brackets are plain text']];
 }
 
+/** Unlike trim(), this keeps a byte order mark, which the hosts take for a part of the text. */
+const trimmed = (text: string) => text.replace(/^[^\S\ufeff]+|[^\S\ufeff]+$/g, '');
+
 /** Names each term of some lines that looks like the syntax of another product, with our spelling. */
 export function filterWarnings(lines: string): string[] {
   return (lines.match(/(?:\\.|[^\\,\n])+/g) ?? []).flatMap(typed => {
-    const term = typed.split(/(!?=|\|)/).map(part => part.trim()).join('');
+    const term = typed.split(/(!?=|\|)/).map(trimmed).join('');
     const [ours, reasons] = respell(term);
     return reasons.length === 0 ? []
       : `The filter "${term}" is taken literally (${[...new Set(reasons)].join('; ')}): did you mean "${ours}"?`;
