@@ -36,6 +36,16 @@ func RaiseQuota(tenant, flag string, limit, need uint64) string {
 	return Command("tierq tenant configure %s --%s %d", cmp.Or(tenant, defaultTenant), flag, max(2*limit, limit, need))
 }
 
+// FreeQuota says what frees a tenant's byte quota, apart from raising it. payload is the part of the charged bytes that
+// is bodies, headers and keys. If it is the smaller part, the queues may be empty, and a purge would free nothing.
+func FreeQuota(payload, charged uint64) string {
+	if payload >= charged/2 {
+		return "consume, purge"
+	}
+	return fmt.Sprintf("only %d bytes are bodies, headers and keys, and no purge frees the overhead of stored rate "+
+		"tokens, holds, dedup ids and producers: wait until those run out, finish any messages that are left", payload)
+}
+
 // HostFile is the example of a host's configuration file: the one of the Debian package.
 const HostFile = "/etc/tierq/host.yaml"
 

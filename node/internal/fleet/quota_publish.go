@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -89,6 +90,8 @@ type byteQuota struct {
 	stored   uint64
 	over     bool
 	recounts *rate.Limiter
+	// payload is about the part of stored that is bodies, headers and keys. It only words a refusal.
+	payload atomic.Uint64
 }
 
 func newByteQuota() *byteQuota {
@@ -132,6 +135,7 @@ func (qs *Quotas) admitBytes(ctx context.Context, t catalog.Tenant) error {
 	qs.publishes.mu.Unlock()
 	over, stored := q.look(t.MaxBytes, time.Now(), func() uint64 {
 		sum, _ := qs.sumOf(t.Name, quotaLook/10)
+		q.payload.Store(sum.stored - min(sum.stored, sum.unmatched))
 		return sum.charged
 	}, func() uint64 { return qs.wantedBytes(ctx, qs.View(), t.Name) })
 	if !over {
@@ -139,8 +143,8 @@ func (qs *Quotas) admitBytes(ctx context.Context, t catalog.Tenant) error {
 	}
 	return &code.Error{Code: code.QuotaExceeded, Effect: code.EffectNone, RetryAfterMs: 1000,
 		Text: fmt.Sprintf("the tenant's queues store %d bytes, with the overhead of messages and dedup ids, and may "+
-			"store %d: consume, purge, or raise the quota with %s",
-			stored, t.MaxBytes, advice.RaiseQuota(t.Name, "max-bytes", max(stored, t.MaxBytes), 0))}
+			"store %d: %s, or raise the quota with %s", stored, t.MaxBytes, advice.FreeQuota(q.payload.Load(), stored),
+			advice.RaiseQuota(t.Name, "max-bytes", max(stored, t.MaxBytes), 0))}
 }
 
 // queueBytes adds up the bodies, headers and keys that some queues store, and what the byte quota charges for them.
