@@ -188,3 +188,18 @@ func TestTheManualListsWhatDeletes(t *testing.T) {
 	}
 	require.True(t, slices.Contains(commands, "tierq queue configure"))
 }
+
+// A command that can ask first is in the manual's table, unless its side effect is known to delete nothing.
+func TestTheManualListsSideEffects(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/deletes.md")
+	require.NoError(t, err)
+	deleteNothing := []string{
+		"doctor", "group configure", "queue grow", "schedule create", "schedule put", "shard release",
+	}
+	eachCommand(rootCommand(&cli.App{}), func(c *cobra.Command) {
+		name := strings.TrimPrefix(c.CommandPath(), "tierq ")
+		if c.Flags().Lookup("yes") != nil && !slices.Contains(deleteNothing, name) {
+			assert.True(t, regexp.MustCompile("(?m)^\\| `"+name+"[` ]").Match(page), "the table lacks %s", name)
+		}
+	})
+}
