@@ -59,8 +59,10 @@ func partsOf(g *tierqv1.Group) []*tierqv1.Group {
 
 func (t *tenantPlanner) planGroupsAndSchedules(q *queueSpec) {
 	var first, harmless, waiting, trading, losing []groupStep
+	limitsKeys := false
 	for _, g := range earliestFirst(q.Groups) {
-		switch s := t.newGroupStep(q, g); {
+		s := t.newGroupStep(q, g)
+		switch limitsKeys = limitsKeys || LimitsKeys(s.want.GetLimits()); {
 		case s.have == nil && t.startOf(q, g).GetAt() != "latest":
 			first = append(first, s)
 		case !s.loses && waitsSomewhere(s.have):
@@ -78,7 +80,7 @@ func (t *tenantPlanner) planGroupsAndSchedules(q *queueSpec) {
 		t.add(t.changeGroup(q, s))
 	}
 	narrowing := t.widen(q, trading)
-	t.planSchedules(q)
+	t.planSchedules(q, limitsKeys)
 	for _, c := range narrowing {
 		t.add(c)
 	}

@@ -3,8 +3,10 @@ package definitions
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/tierq/tierq/internal/parallel"
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -107,6 +109,24 @@ func (t *tenantPlanner) previewGroup(c *Change, q *queueSpec, s groupStep) {
 	}
 	if g.Start != nil || g.PerKeyLimits {
 		c.preview(format, &tierqv1.PreviewRequest{Change: &tierqv1.PreviewRequest_CreateGroup{CreateGroup: g}})
+	}
+}
+
+// previewSchedule covers a new schedule whose messages miss the limits of their key. The fleet cannot tell that before
+// it has the file's groups and partitions.
+func (t *tenantPlanner) previewSchedule(c *Change, q *queueSpec, limitsKeys bool) {
+	have := t.queues[q.Name]
+	if t.isKeyed(q) || !api.ScheduleLeavesItsKey(c.Schedule, max(valueOf(q.Partitions), partitionsOf(have), 1)) {
+		return
+	}
+	for name, g := range t.groups[q.Name] {
+		listed := slices.ContainsFunc(q.Groups, func(s groupSpec) bool { return s.Name == name })
+		limitsKeys = limitsKeys || !listed && LimitsKeys(g.GetConfig().GetLimits())
+	}
+	if limitsKeys {
+		c.effects().Warnings = []string{api.SchedulesApart(q.Name, c.Schedule)}
+	} else if have != nil { // A key may be on hold.
+		c.preview("", &tierqv1.PreviewRequest{Change: &tierqv1.PreviewRequest_PutSchedule{PutSchedule: c.Schedule}})
 	}
 }
 

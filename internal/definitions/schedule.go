@@ -123,7 +123,8 @@ func schedulesOf(ctx context.Context, c *client.Client, queue string) ([]*tierqv
 }
 
 // planSchedules follows the queue's groups, so that the first message finds them.
-func (t *tenantPlanner) planSchedules(q *queueSpec) {
+// limitsKeys says that one of the file's groups has per-key limits.
+func (t *tenantPlanner) planSchedules(q *queueSpec, limitsKeys bool) {
 	have := map[string]*tierqv1.ScheduleSpec{}
 	for _, s := range t.schedules[q.Name] {
 		have[s.Name] = s.Spec
@@ -147,7 +148,11 @@ func (t *tenantPlanner) planSchedules(q *queueSpec) {
 		if s.Priority != 0 && t.isKeyed(q) {
 			t.refuse(s.key+".priority", "queue %s has key order: leave the key out", q.Name)
 		}
-		t.add(t.changeSchedule(q.Name, s, have[s.Name]))
+		c := t.changeSchedule(q.Name, s, have[s.Name])
+		if c.Action == Create {
+			t.previewSchedule(&c, q, limitsKeys)
+		}
+		t.add(c)
 	}
 }
 

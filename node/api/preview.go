@@ -81,6 +81,8 @@ func previewOf(m *tierqv1.PreviewRequest, q QueueInfo) (r *Preview, err error) {
 		return previewOptions(r, c.ConfigureQueue, q)
 	case *tierqv1.PreviewRequest_GrowQueue:
 		return nil, checkGrowth(c.GrowQueue, q)
+	case *tierqv1.PreviewRequest_PutSchedule:
+		return nil, validName("put_schedule", c.PutSchedule)
 	case *tierqv1.PreviewRequest_CreateGroup:
 		start, err := startOf(c.CreateGroup.GetStart())
 		if err != nil || start.Kind == queue.StartEarliest {
@@ -249,6 +251,8 @@ func previewOfCall(request any) *tierqv1.PreviewRequest {
 		if !m.Cancel {
 			out.Queue, out.Change = m.Queue, &tierqv1.PreviewRequest_GrowQueue{GrowQueue: m.Partitions}
 		}
+	case *tierqv1.PutScheduleRequest:
+		out.Queue, out.Change = m.Queue, &tierqv1.PreviewRequest_PutSchedule{PutSchedule: m.Name}
 	case *tierqv1.CreateGroupRequest:
 		if cmp.Or(m.Start.GetAt(), "earliest") != "earliest" {
 			out.Queue, out.Partition = m.Queue, m.Partition
@@ -278,6 +282,8 @@ func addPreview(response any, before *tierqv1.PreviewResponse) {
 	case *tierqv1.ConfigureQueueResponse:
 		m.Loss = before.Loss
 	case *tierqv1.GrowQueueResponse:
+		m.Warnings = before.Warnings
+	case *tierqv1.PutScheduleResponse:
 		m.Warnings = before.Warnings
 	case *tierqv1.CreateGroupResponse:
 		m.Loss = before.Loss

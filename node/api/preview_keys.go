@@ -29,7 +29,8 @@ func checkGrowth(to uint32, q QueueInfo) error {
 	return nil
 }
 
-// splitsKeys reports whether a group gets per-key limits in a queue that can have a key's messages in several partitions.
+// splitsKeys reports whether a group gets per-key limits in a queue that can have a key's messages in several
+// partitions.
 func splitsKeys(g *tierqv1.GroupPreview, q QueueInfo) bool {
 	return g.GetPerKeyLimits() && len(q.Partitions) > 1 && q.Options.Ordering != queue.OrderKey
 }
@@ -52,6 +53,9 @@ func (s previewService) keyWarnings(ctx context.Context, m *tierqv1.PreviewReque
 	if to := m.GetGrowQueue(); int(to) > len(q.Partitions) && to != q.GrowingTo {
 		return s.growthWarnings(ctx, q, to)
 	}
+	if name := m.GetPutSchedule(); name != "" {
+		return s.newScheduleWarnings(ctx, q, name)
+	}
 	if !splitsKeys(m.GetCreateGroup(), q) && !splitsKeys(m.GetConfigureGroup(), q) {
 		return nil, nil
 	}
@@ -64,28 +68,38 @@ func (s previewService) keyWarnings(ctx context.Context, m *tierqv1.PreviewReque
 	return append(warnings, more...), err
 }
 
-func (s previewService) growthWarnings(ctx context.Context, q QueueInfo, to uint32) (warnings []string, _ error) {
+// keyedGroups names the groups of a queue that keep something for each key.
+type keyedGroups struct{ rated, bounded, held []string }
+
+func (s previewService) keyedGroups(ctx context.Context, q QueueInfo) (k keyedGroups, _ error) {
 	groups, err := groupService(s).groupsIn(ctx, q.Name, 0)
 	if err != nil {
-		return nil, err
+		return k, err
 	}
-	var rated, bounded, held []string
 	for name, g := range groups {
 		limits := limitsOf(g.GetConfig().GetLimits())
 		if limits.RatePerKey.Count != 0 {
-			rated = append(rated, name)
+			k.rated = append(k.rated, name)
 		}
 		if limits.MaxInFlightPerKey != 0 {
-			bounded = append(bounded, name)
+			k.bounded = append(k.bounded, name)
 		}
 		if !limits.PerKey() && !g.GetConfig().GetFair() { // Only such a group can hold a key.
 			continue
 		}
 		if has, err := s.holdsAKey(ctx, q.Name, name); err != nil {
-			return nil, err
+			return k, err
 		} else if has {
-			held = append(held, name)
+			k.held = append(k.held, name)
 		}
+	}
+	return k, nil
+}
+
+func (s previewService) growthWarnings(ctx context.Context, q QueueInfo, to uint32) (warnings []string, _ error) {
+	k, err := s.keyedGroups(ctx, q)
+	if err != nil {
+		return nil, err
 	}
 	warn := func(names []string, format string) {
 		if len(names) > 0 {
@@ -93,15 +107,42 @@ func (s previewService) growthWarnings(ctx context.Context, q QueueInfo, to uint
 				q.Name, someOf("group", names)))
 		}
 	}
-	warn(rated, "starts there with a full rate per key in %s, and has that rate in both partitions until its older "+
-		"messages are finished")
-	warn(bounded, "can have twice its maximum in flight in %s until its older messages are finished")
-	warn(held, "leaves its hold in %s behind, so its new messages are delivered")
+	warn(k.rated, "starts there with a full rate per key in %s, and has that rate in both partitions until its "+
+		"older messages are finished")
+	warn(k.bounded, "can have twice its maximum in flight in %s until its older messages are finished")
+	warn(k.held, "leaves its hold in %s behind, so its new messages are delivered")
 	if len(warnings) == 0 {
 		return nil, nil
 	}
 	more, err := s.scheduleWarnings(ctx, q, to)
 	return append(warnings, more...), err
+}
+
+// newScheduleWarnings warns if a schedule publishes outside the partition of its key, and a group limits or holds keys.
+func (s previewService) newScheduleWarnings(ctx context.Context, q QueueInfo, name string) ([]string, error) {
+	n := max(uint32(len(q.Partitions)), q.GrowingTo)
+	if q.Options.Ordering == queue.OrderKey || !ScheduleLeavesItsKey(name, n) {
+		return nil, nil
+	}
+	k, err := s.keyedGroups(ctx, q)
+	if err != nil || len(k.rated)+len(k.bounded)+len(k.held) == 0 {
+		return nil, err
+	}
+	return []string{SchedulesApart(q.Name, name)}, nil
+}
+
+// ScheduleLeavesItsKey reports whether a schedule publishes to another partition than a producer with the same key, in
+// a queue of n partitions without key order.
+func ScheduleLeavesItsKey(name string, n uint32) bool {
+	return PartitionOfSchedule(name, queue.OrderNone, int(n)) != tierqv1.PartitionOfKey([]byte(name), n)
+}
+
+// SchedulesApart is the warning about schedules for which ScheduleLeavesItsKey holds.
+func SchedulesApart(queueName string, names ...string) string {
+	return fmt.Sprintf("the messages of %s of queue %s go to partition 0, and other messages with the same key go to "+
+		"another partition, so the key's limits and holds apply to each separately: if producers use that key too, "+
+		"let them name partition 0, or use a queue with key order or with one partition",
+		someOf("schedule", names), queueName)
 }
 
 func (s previewService) holdsAKey(ctx context.Context, queueName, group string) (bool, error) {
@@ -135,9 +176,7 @@ func (s previewService) scheduleWarnings(ctx context.Context, q QueueInfo, n uin
 	if len(names) == 0 {
 		return nil, nil
 	}
-	return []string{fmt.Sprintf("the messages of %s of queue %s do not share the limits and holds of other messages "+
-		"with the same key, which go to another partition: a schedule moves there if you delete it and create it again",
-		someOf("schedule", names), q.Name)}, nil
+	return []string{SchedulesApart(q.Name, names...)}, nil
 }
 
 // someOf names the first few of a list, as in "groups a, b, c and 2 more". It sorts the list.

@@ -40,6 +40,7 @@ type PreviewRequest struct {
 	//	*PreviewRequest_ResetGroup
 	//	*PreviewRequest_DeleteGroup
 	//	*PreviewRequest_CancelDelayed
+	//	*PreviewRequest_PutSchedule
 	Change        isPreviewRequest_Change `protobuf_oneof:"change"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -186,6 +187,15 @@ func (x *PreviewRequest) GetCancelDelayed() *DelayedPreview {
 	return nil
 }
 
+func (x *PreviewRequest) GetPutSchedule() string {
+	if x != nil {
+		if x, ok := x.Change.(*PreviewRequest_PutSchedule); ok {
+			return x.PutSchedule
+		}
+	}
+	return ""
+}
+
 type isPreviewRequest_Change interface {
 	isPreviewRequest_Change()
 }
@@ -234,6 +244,11 @@ type PreviewRequest_CancelDelayed struct {
 	CancelDelayed *DelayedPreview `protobuf:"bytes,12,opt,name=cancel_delayed,json=cancelDelayed,proto3,oneof"`
 }
 
+type PreviewRequest_PutSchedule struct {
+	// PutSchedule with this name.
+	PutSchedule string `protobuf:"bytes,13,opt,name=put_schedule,json=putSchedule,proto3,oneof"`
+}
+
 func (*PreviewRequest_DeleteQueue) isPreviewRequest_Change() {}
 
 func (*PreviewRequest_PurgeAll) isPreviewRequest_Change() {}
@@ -253,6 +268,8 @@ func (*PreviewRequest_ResetGroup) isPreviewRequest_Change() {}
 func (*PreviewRequest_DeleteGroup) isPreviewRequest_Change() {}
 
 func (*PreviewRequest_CancelDelayed) isPreviewRequest_Change() {}
+
+func (*PreviewRequest_PutSchedule) isPreviewRequest_Change() {}
 
 // GroupPreview has the fields of a call about a group.
 type GroupPreview struct {
@@ -438,7 +455,7 @@ var File_tierq_v1_preview_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_preview_proto_rawDesc = "" +
 	"\n" +
-	"\x16tierq/v1/preview.proto\x12\btierq.v1\x1a\x14tierq/v1/tierq.proto\"\xe1\x04\n" +
+	"\x16tierq/v1/preview.proto\x12\btierq.v1\x1a\x14tierq/v1/tierq.proto\"\x86\x05\n" +
 	"\x0ePreviewRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x01R\tpartition\x88\x01\x01\x12#\n" +
@@ -454,7 +471,8 @@ const file_tierq_v1_preview_proto_rawDesc = "" +
 	" \x01(\v2\x16.tierq.v1.GroupPreviewH\x00R\n" +
 	"resetGroup\x12;\n" +
 	"\fdelete_group\x18\v \x01(\v2\x16.tierq.v1.GroupPreviewH\x00R\vdeleteGroup\x12A\n" +
-	"\x0ecancel_delayed\x18\f \x01(\v2\x18.tierq.v1.DelayedPreviewH\x00R\rcancelDelayedB\b\n" +
+	"\x0ecancel_delayed\x18\f \x01(\v2\x18.tierq.v1.DelayedPreviewH\x00R\rcancelDelayed\x12#\n" +
+	"\fput_schedule\x18\r \x01(\tH\x00R\vputScheduleB\b\n" +
 	"\x06changeB\f\n" +
 	"\n" +
 	"_partition\"o\n" +
@@ -529,6 +547,7 @@ func file_tierq_v1_preview_proto_init() {
 		(*PreviewRequest_ResetGroup)(nil),
 		(*PreviewRequest_DeleteGroup)(nil),
 		(*PreviewRequest_CancelDelayed)(nil),
+		(*PreviewRequest_PutSchedule)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

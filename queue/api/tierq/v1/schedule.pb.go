@@ -573,7 +573,9 @@ type PutScheduleResponse struct {
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	Created  bool                   `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
 	// False if the schedule already had this specification.
-	Changed       bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	Changed bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	// As in PreviewResponse: the schedule's messages do not share the limits and holds of their key.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -627,6 +629,13 @@ func (x *PutScheduleResponse) GetChanged() bool {
 		return x.Changed
 	}
 	return false
+}
+
+func (x *PutScheduleResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type ListSchedulesRequest struct {
@@ -1205,11 +1214,12 @@ const file_tierq_v1_schedule_proto_rawDesc = "" +
 	"\x12PutScheduleRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12*\n" +
-	"\x04spec\x18\x03 \x01(\v2\x16.tierq.v1.ScheduleSpecR\x04spec\"y\n" +
+	"\x04spec\x18\x03 \x01(\v2\x16.tierq.v1.ScheduleSpecR\x04spec\"\x95\x01\n" +
 	"\x13PutScheduleResponse\x12.\n" +
 	"\bschedule\x18\x01 \x01(\v2\x12.tierq.v1.ScheduleR\bschedule\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achanged\"\x9d\x01\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x9d\x01\n" +
 	"\x14ListSchedulesRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x12\x14\n" +

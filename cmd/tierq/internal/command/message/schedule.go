@@ -46,7 +46,10 @@ type scheduleFlags struct {
 }
 
 const scheduleHelp = `A schedule publishes one message at each scheduled run of --cron or --every. The message's key
-is the schedule's name. The message also gets the headers tierq-schedule and tierq-scheduled-unix-ms.`
+is the schedule's name. The message also gets the headers tierq-schedule and tierq-scheduled-unix-ms.
+
+Without key order, the messages go to partition 0. If that separates them from the per-key limits or
+holds of their key, the command warns, and asks first on a terminal.`
 
 func scheduleCreate(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
@@ -96,6 +99,7 @@ type scheduleWriter func(*client.Client, context.Context,
 // RunE function that stores the schedule by calling the given scheduleWriter.
 func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobra.Command {
 	var f scheduleFlags
+	var consent cli.Consent
 	c.Args = scheduleArgs
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := f.check(); err != nil {
@@ -103,6 +107,12 @@ func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobr
 		}
 		for _, warning := range definitions.ScheduleWarnings(&f.spec) {
 			a.Note("warning: " + warning)
+		}
+		preview, err := consent.AskBefore(cmd.Context(), a, &tierqv1.PreviewRequest{
+			Queue: args[0], Change: &tierqv1.PreviewRequest_PutSchedule{PutSchedule: args[1]},
+		}, "%s", "")
+		if err != nil {
+			return err
 		}
 		return a.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			res, err := write(c, ctx,
@@ -113,9 +123,10 @@ func withScheduleFlags(a *cli.App, c *cobra.Command, write scheduleWriter) *cobr
 			t := scheduleTable([]*tierqv1.Schedule{res.Schedule})
 			t.AddJSONField("created", res.Created)
 			t.AddJSONField("changed", res.Changed)
-			return a.PrintOne(t)
+			return a.PrintOne(t.AddPreview(&tierqv1.PreviewResponse{Warnings: preview.GetWarnings()}))
 		})
 	}
+	consent.Register(c)
 	fs := c.Flags()
 	fs.StringVar(&f.spec.Cron, "cron", "",
 		"cron expression (minute, hour, day of month, month, day of week), or a word such as @daily")
