@@ -251,6 +251,7 @@ func (a actor) steerGroup() {
 	a.SeeExactly(groups+" tbody th", "$default", "audit")
 	a.resetAudit()
 	a.Click(groups+" tr:last-child", "Delete")
+	a.See("dialog .previewed", "The group has no unfinished message.")
 	a.destroy("Delete the group", a.q.name, "DeleteGroup")
 	holds(a.T, "the group is gone", func() bool { return a.q.group("audit") == nil })
 }
@@ -269,6 +270,9 @@ func (a actor) resetAudit() {
 		if a.Fill("dialog", "Start", c.start); c.from != "" {
 			a.See("dialog [role=alert]", "Address or time", c.refusal)
 			a.Fill("dialog", "Address or time", c.from)
+		}
+		if c.start == "latest" {
+			a.See("dialog .previewed", "The group skips 3 unfinished messages.")
 		}
 		a.destroy("Reset the group", a.q.name, "ResetGroup")
 		holds(a.T, "a reset to "+c.start, func() bool { return a.q.group("audit").GetUnfinished() == c.unfinished })
@@ -293,10 +297,12 @@ func (a actor) purgeAndDelete() {
 	a.Visit("queues/" + a.q.name)
 	holds(a.T, "three messages are left", func() bool { return len(a.q.stored()) == 3 })
 	a.Click("main", "Purge")
+	a.See("dialog .previewed", "This deletes 3 unfinished messages.")
 	a.destroy("Purge all", a.q.name, "PurgeQueue")
 	holds(a.T, "the queue is empty", func() bool { return len(a.q.stored()) == 0 })
 
 	a.Click("main", "Delete")
+	a.See("dialog .previewed", "This deletes no unfinished message.")
 	a.destroy("Delete the queue", a.q.name, "DeleteQueue")
 	holds(a.T, "the queue is gone", func() bool {
 		left, err := a.q.c.ListQueues(a.T.Context(), a.q.name)

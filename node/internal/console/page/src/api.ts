@@ -8,6 +8,7 @@ import {HoldService} from '../gen/tierq/v1/hold_pb';
 import {LayoutService} from '../gen/tierq/v1/layout_pb';
 import {MessageService} from '../gen/tierq/v1/message_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
+import {PreviewService} from '../gen/tierq/v1/preview_pb';
 import {RedriveService} from '../gen/tierq/v1/redrive_pb';
 import {ScheduleService} from '../gen/tierq/v1/schedule_pb';
 import {AdminService, Effect, ErrorDetailSchema, GroupService, QueueService} from '../gen/tierq/v1/tierq_pb';
@@ -33,6 +34,7 @@ export const api = {
   holds: createClient(HoldService, transport),
   messages: createClient(MessageService, transport),
   monitor: createClient(MonitorService, transport),
+  previews: createClient(PreviewService, transport),
   queues: createClient(QueueService, transport),
   redrives: createClient(RedriveService, transport),
   schedules: createClient(ScheduleService, transport),

@@ -11,6 +11,7 @@ import {filterLines} from '../src/filter';
 import {age, bytes, short, when} from '../src/format';
 import {allows, parseGrants} from '../src/grants';
 import {likeliestGroup, listOf} from '../src/lists';
+import {lossText} from '../src/loss';
 import {folded, matters} from '../src/news';
 import {durationText, parseCount, parseDuration, parseRate, parseTime, rateText} from '../src/parse';
 import {summary} from '../src/summary';
@@ -200,4 +201,13 @@ test('a likely mistake gets the warning of the commands', () => {
   assert.match(scheduleWarnings({zone: 'Asia/Tokyo', everyMs: 1000n})[0], /midnight UTC/);
   assert.match(scheduleWarnings({zone: 'EST', everyMs: 0n})[0], /New_York/);
   assert.deepEqual(scheduleWarnings({zone: 'Asia/Tokyo', everyMs: 0n}), []);
+});
+
+test('a loss is worded as the commands word it', () => {
+  const of = counts => lossText({unfinished: 0n, dead: 0n, unmatched: 0n, finished: 0n, incomplete: '', ...counts});
+  assert.equal(of({}), 'no unfinished message');
+  assert.equal(of({unfinished: 3n, dead: 1n, finished: 2n}),
+    '3 unfinished messages, 1 dead letter and 2 messages kept for replay');
+  assert.equal(of({unmatched: 1n, incomplete: 'why'}), 'at least 1 unmatched message (why)');
+  assert.equal(of({incomplete: 'why'}), 'an unknown number of messages (why)');
 });

@@ -9,7 +9,7 @@ import {zone} from '../settings';
 import type {Action} from '../ui/dialog';
 import {filterWarnings} from '../warnings';
 import {applyFilter, filterField} from './filter';
-import {checkKept, limitOptions} from './limits';
+import {checkKept, limitOptions, limitsKeys} from './limits';
 import {apply, fieldsOf, optionsOf} from './options';
 
 const {duration, text, uint32} = optionsOf<GroupConfig>();
@@ -42,8 +42,13 @@ export function createGroup(queue: QueueRef): Action {
     plan: value => {
       const [name, at, config] = [value('name').trim(), value('start'), create(GroupConfigSchema)];
       const flags = {...apply(policy, config, value).flags, filter: applyFilter(config, value('filter'))};
+      const [skips, perKeyLimits] = [at !== 'earliest', limitsKeys(config)];
       return {
-        cli: groupCli('create', queue, name || 'NAME', {start: at !== 'earliest' && at, ...flags}),
+        cli: groupCli('create', queue, name || 'NAME', {start: skips && at, ...flags}),
+        preview: skips || perKeyLimits ? {
+          queue, change: {case: 'createGroup', value: {start: {at}, perKeyLimits}},
+          loses: skips ? 'With this start, the queue loses' : undefined,
+        } : undefined,
         warnings: filterWarnings(value('filter')),
         run: async () => {
           const made = await api.groups.createGroup({queue: queue.name, name, config, start: {at}}, of(queue));
@@ -73,6 +78,8 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
       const flags = {...apply(options, config, value).flags, filter: applyFilter(config, value('filter'))};
       return {
         cli: groupCli('configure', queue, name, flags),
+        preview: limitsKeys(config) && !limitsKeys(before)
+          ? {queue, change: {case: 'configureGroup', value: {name, perKeyLimits: true}}} : undefined,
         warnings: filterWarnings(value('filter')),
         run: async () => {
           const saved = await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
@@ -140,6 +147,7 @@ export function resetGroup(queue: QueueRef, name: string, partitions: number): A
       const partition = partitionOf(value('partition'), partitions, partitions > 1 && start.at === 'address');
       return {
         cli: groupCli('reset', queue, name, {start: flag, partition}),
+        preview: {queue, partition, change: {case: 'resetGroup', value: {name, start}}, loses: 'The group skips'},
         confirm: queue.name,
         run: async () => {
           await api.groups.resetGroup({queue: queue.name, name, start, partition}, of(queue));
@@ -159,6 +167,7 @@ export function deleteGroup(queue: QueueRef, name: string): Action {
     button: 'Delete the group',
     plan: () => ({
       cli: groupCli('delete', queue, name),
+      preview: {queue, change: {case: 'deleteGroup', value: {name}}, loses: 'The group has'},
       confirm: queue.name,
       run: async () => {
         await api.groups.deleteGroup({queue: queue.name, name}, of(queue));

@@ -31,6 +31,8 @@ export const limitOptions: Option<GroupConfig>[] = [
   },
 ];
 
+export const limitsKeys = ({limits}: GroupConfig): boolean => Boolean(limits?.ratePerKey ?? limits?.maxInFlightPerKey);
+
 /** Names a group's limits; the empty text if it has none. */
 export function limitsText(limits?: Limits): string {
   return [

@@ -86,6 +86,8 @@ export function configureQueue(queue: QueueRef, {options: before = create(QueueO
       return {
         cli: queueCli('configure', queue, change.flags),
         confirm: change.destroys ? queue.name : undefined,
+        preview: change.destroys
+          ? {queue, change: {case: 'configureQueue', value: options}, loses: 'The new options delete'} : undefined,
         run: async () => {
           await api.admin.configureQueue({queue: queue.name, options}, of(queue));
           return `The options of ${queue.name} were saved.`;
@@ -119,6 +121,7 @@ export function purgeQueue(queue: QueueRef): Action {
     button: 'Purge all messages',
     plan: () => ({
       cli: queueCli('purge', queue, {all: true}),
+      preview: {queue, change: {case: 'purgeAll', value: true}, loses: 'This deletes'},
       confirm: queue.name,
       run: async () => {
         const {purged, repeated} = await api.admin.purgeQueue(request, of(queue));
@@ -135,6 +138,7 @@ export function deleteQueue(queue: QueueRef): Action {
     button: 'Delete the queue',
     plan: () => ({
       cli: queueCli('delete', queue),
+      preview: {queue, change: {case: 'deleteQueue', value: true}, loses: 'This deletes'},
       confirm: queue.name,
       run: async () => {
         await api.queues.deleteQueue({name: queue.name}, of(queue));

@@ -74,6 +74,7 @@ export function putSchedule(queue: QueueRef, schedule?: Schedule): Action {
       return {
         cli: scheduleCli('put', queue, name || 'NAME', {...flags, header, 'skip-if-pending': skipIfPending}),
         warnings: scheduleWarnings(spec),
+        preview: !schedule && name ? {queue, change: {case: 'putSchedule', value: name}} : undefined,
         run: async () => {
           if (!schedule && name) await checkFree(queue, name);
           const {created} = await api.schedules.putSchedule({queue: queue.name, name, spec}, of(queue));

@@ -6,6 +6,7 @@ import type {Cli} from '../cli';
 import {refreshAll} from '../poll';
 import {Store} from '../store';
 import {Command, ProblemText, UserText} from './parts';
+import {type Preview, Previewed, usePreview} from './preview';
 
 /** The open dialog. The dialog lives outside the screens, which hide while their figures cannot be read. */
 export const dialog = new Store<ComponentChildren>(undefined);
@@ -52,6 +53,8 @@ export interface Plan {
   confirm?: string;
   /** What is valid, but probably not meant. */
   warnings?: string[];
+  /** The button waits until the dialog shows the answer of this dry run. */
+  preview?: Preview;
   /** Returns what has been done. A Keep stays in the dialog; anything else becomes the notice. */
   run: () => Promise<ComponentChildren | Keep>;
 }
@@ -114,7 +117,8 @@ function ActionDialog({action}: {action: Action}) {
   const [state, setState] = useState<{busy?: boolean; problem?: Problem; kept?: Keep}>({});
   const planned = planOf(action, name => values[name] ?? '');
   const plan = planned instanceof Error ? undefined : planned;
-  const ready = plan !== undefined && (plan.confirm === undefined || typed === plan.confirm);
+  const previewed = usePreview(plan?.preview);
+  const ready = plan !== undefined && !previewed.pending && (plan.confirm === undefined || typed === plan.confirm);
 
   const submit = async (form: HTMLFormElement) => {
     if (!ready || state.busy) return;
@@ -153,6 +157,7 @@ function ActionDialog({action}: {action: Action}) {
       {inputs(false)}
       {fields.some(f => f.rare) && <details><summary>More options</summary>{inputs(true)}</details>}
       {plan?.warnings?.map(text => <p class="tone warn" role="status">Warning: <UserText text={text}/></p>)}
+      {plan?.preview && <Previewed preview={plan.preview} poll={previewed}/>}
       {plan?.confirm !== undefined && <label class="field confirm">
         <span>Type <b class="mono">{plan.confirm}</b> to confirm</span>
         <input name="confirm" value={typed} autocomplete="off" autocapitalize="off" spellcheck={false}
