@@ -22,6 +22,14 @@ import (
 // maxOwnersListed is the maximum number of other groups whose dead letters the notes name.
 const maxOwnersListed = 5
 
+// cancelledAtNotes returns an error if the user has cancelled the command while it looked for its notes.
+func cancelledAtNotes(ctx context.Context) error {
+	if !cli.IsCancelled(ctx) {
+		return nil
+	}
+	return cli.OnCancel(cli.Cancelled("the notes are missing"), "the counts are complete, but not explained")
+}
+
 // noteOtherOwners follows a redrive that has found nothing. It says whose dead letters the dead-letter queue has, since
 // the group may be the successor of one of those groups.
 func (r *redriveRun) noteOtherOwners(ctx context.Context, c *client.Client) {

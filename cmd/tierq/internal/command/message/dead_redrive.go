@@ -135,14 +135,17 @@ func (r *redriveRun) run(ctx context.Context, c *client.Client) error {
 
 // printCounts prints the outcome, and then explains it if the redrive has found nothing or has skipped dead letters.
 func (r *redriveRun) printCounts(ctx context.Context, c *client.Client, redriven, skipped uint64) error {
-	if redriven+skipped == 0 {
-		defer r.noteOtherOwners(ctx, c)
-	} else if skipped > 0 && !r.ofFormer() {
-		defer noteParked(ctx, r.app, c, r.queue, r.group)
-	}
 	t := cli.NewTable("REDRIVEN", "SKIPPED")
 	t.AddRow(redriven, skipped)
-	return r.app.PrintOne(t)
+	switch err := r.app.PrintOne(t); {
+	case err != nil || cli.IsCancelled(ctx): // The caller says how far a cancelled redrive has come.
+		return err
+	case redriven+skipped == 0:
+		r.noteOtherOwners(ctx, c)
+	case skipped > 0 && !r.ofFormer():
+		noteParked(ctx, r.app, c, r.queue, r.group)
+	}
+	return cancelledAtNotes(ctx)
 }
 
 // runFromClient redrives the dead letters in the group by direct calls from this process, without a background redrive.
@@ -226,10 +229,11 @@ func (r *redriveRun) count(ctx context.Context, c *client.Client) error {
 	if err != nil && matched == 0 {
 		return err
 	}
-	if matched == 0 {
-		defer r.noteOtherOwners(ctx, c)
+	if err = errors.Join(printMatched(r.app, matched), err); err != nil || matched > 0 {
+		return err
 	}
-	return errors.Join(printMatched(r.app, matched), err)
+	r.noteOtherOwners(ctx, c)
+	return cancelledAtNotes(ctx)
 }
 
 // warnIfNoRoom warns if the source queue is too full to take back all moved dead letters, in which case the redrive
