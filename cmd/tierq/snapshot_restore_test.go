@@ -156,8 +156,8 @@ func testRestoreALostFleetUnderItsApplications(t *testing.T) {
 		notes)
 	require.Contains(t, notes, "orders has key order, and a key's saved messages come after the newer ones")
 	require.Contains(t, notes, "group audit of orders is created only now")
-	rows, _ = f.outcomes(exitOK, "outcome", "--add", dir)
-	require.Equal(t, slices.Repeat([]string{"unchanged"}, 4), rows)
+	rows, _ = f.outcomes(exitOK, "outcome partitions", "--add", dir)
+	require.Equal(t, []string{"unchanged 1", "unchanged 1", "unchanged 1", "unchanged 2"}, rows)
 
 	handled := orders.await(t, saved["orders"], stop())
 	for key := range 3 {

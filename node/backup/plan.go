@@ -118,6 +118,7 @@ func (j *job) planAdding(ctx context.Context) error {
 		j.fail(fmt.Errorf("the queue exists, and cannot be read: %w", err))
 		return ctx.Err()
 	}
+	j.out.Partitions = len(live.Partitions)
 	a := newAddition(j, to, live)
 	begun, err := a.begun(ctx)
 	switch {
@@ -136,7 +137,7 @@ func (j *job) planAdding(ctx context.Context) error {
 	default:
 		return nil
 	}
-	j.out.Partitions, j.addition = len(live.Partitions), a
+	j.addition = a
 	return nil
 }
 
