@@ -178,7 +178,7 @@ var rules = map[string]rule{
 		"node/internal/plainhttp", "node/internal/reflection", "node/internal/apierror", "node/internal/route",
 		"internal/timetable", "node/outbox"}},
 	"node/admin":             {ours: []string{"queue", "queue/code", "queue/api/...", "host/peer"}},
-	"node/backup":            {ours: []string{"internal/jsonfault", "internal/parallel", "host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
+	"node/backup":            {ours: []string{"internal/jsonfault", "internal/parallel", "host", "host/catalog", "node/notation", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"internal/usermodel":     {ours: []string{"queue/code", "queue/api/..."}},
 	"node/doctor":            {ours: []string{"queue/api/tierq/v1", "node/internal/address"}},
 	"node/internal/testseam": {ours: []string{"host", "node/internal/fleet"}},
