@@ -60,6 +60,7 @@ func (s *story) acted(g *group, m *message, act pb.Act) {
 		d.retry = span{}
 	case pb.Act_ACT_REMOVE:
 		delete(g.debts, m)
+		g.removed[m] = true
 	case pb.Act_ACT_BURY:
 		d.dead, m.buried = true, true
 	}

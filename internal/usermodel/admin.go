@@ -127,6 +127,7 @@ func (s *story) deleteGroup() error {
 		return err
 	}
 	s.groups = slices.DeleteFunc(s.groups, func(other *group) bool { return other == g })
+	s.giveUp(g.debts, s.during)
 	for _, m := range s.messages {
 		if len(s.groups) == 0 { // All wait for a first group.
 			m.unmatched = nil

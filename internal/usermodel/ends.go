@@ -15,7 +15,7 @@ type rule string
 // Acks, and removals that name the message.
 const (
 	// byFinish: each group that got the message has acked it, passed it to a dead-letter queue, or was told to leave it
-	// by a removal, a start or its own deletion.
+	// by a removal, a start or its own deletion. The last two end no message that the other groups' filters refuse.
 	byFinish rule = "finished"
 	byCancel rule = "cancel"
 	byPurge  rule = "purge"
@@ -89,7 +89,7 @@ func (b *books) reclaims() bool {
 }
 
 func (b *books) unmatchedEnd(m *message) span {
-	return m.unmatched.add(cmp.Or(duration(b.options.KeepUnmatchedMs), 24*time.Hour))
+	return m.unmatched.orLater(m.due).add(cmp.Or(duration(b.options.KeepUnmatchedMs), 24*time.Hour))
 }
 
 // crowds says whether an unmatched message may not fit beside the wanted messages and the later unmatched ones.

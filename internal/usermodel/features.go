@@ -42,7 +42,7 @@ var features = []feature{logMode, keyOrder, rejecting, dropping, quotas, lives, 
 type pair [2]feature
 
 // exclusive are the pairs that no queue can have.
-var exclusive = []pair{{logMode, recovery}, {keyOrder, priorities}, {rejecting, dropping}}
+var exclusive = []pair{{keyOrder, priorities}, {rejecting, dropping}}
 
 func (s *story) use(f feature) { s.useIf(f, true) }
 

@@ -44,8 +44,9 @@ type message struct {
 	unmatched  *span    // since when no group matches it; nil: some group has, or none has judged it
 	refiltered bool     // a filter has refused it after its publish
 	crowded    bool     // as an unmatched message, it was beyond a limit or the quota
-	only       *group   // to which it has returned from the dead-letter queue
-	others     []*group // the groups at that time
+	only       *group   // to which it has returned from the dead-letter queue, or which has recovered it as a copy
+	others     []*group // the groups at the time of its return
+	isCopy     bool     // no other group ever gets it
 
 	handedOut bool
 	buried    bool // by an operator, which keeps its dedup id as a failure does
@@ -67,6 +68,8 @@ type group struct {
 	copied map[*message]bool // to the dead-letter queue
 	// The messages that the group's start covers, and those of them that its filter has matched.
 	covers, matched map[*message]bool
+	removed         map[*message]bool // by an operator
+	recovered       map[*message]bool // as a copy; a reset keeps these
 
 	limitsSince span // the last change of its limits
 	closures    []closure
@@ -164,14 +167,17 @@ func (b *books) find(address uint64) *message {
 func (b *books) start(g *group, at *pb.Start, now span) {
 	before, first := g.debts, g.debts == nil && len(b.groups) == 1
 	g.debts, g.copied = map[*message]*debt{}, map[*message]bool{}
-	g.covers, g.matched = map[*message]bool{}, map[*message]bool{}
+	g.covers, g.matched, g.removed = map[*message]bool{}, map[*message]bool{}, map[*message]bool{}
+	if before == nil {
+		g.recovered = map[*message]bool{}
+	}
 	for _, m := range b.stored() {
 		if at.At == "latest" || m.address < at.Address || m.stamp < at.UnixMs {
 			continue
 		}
 		awaited := first || before[m] != nil || m.kept(now)
 		m.unlisted, m.owned = false, true
-		if m.only == nil || m.only == g || b.reclaims() && !slices.Contains(m.others, g) {
+		if m.only == nil || m.only == g || b.reclaims() && !m.isCopy && !slices.Contains(m.others, g) {
 			g.offer(m)
 		}
 		if g.covers[m] = true; !g.matched[m] {
@@ -180,6 +186,7 @@ func (b *books) start(g *group, at *pb.Start, now span) {
 			}
 		}
 	}
+	b.giveUp(before, now)
 }
 
 // offer makes m a debt of the group, if its present filter matches.
@@ -290,10 +297,18 @@ func (b *books) dedup(first *message, now span) (known, free bool) {
 		return false, true
 	}
 	windowEnd, lifeEnd := first.published.add(duration(b.options.DedupMs)), first.lifeEnd(nil)
-	known = now.before(windowEnd) && (first.got || first.endedBy == "" && !first.mayBeUnmatched() && now.before(lifeEnd))
+	removed := b.removedForAll(first)
+	lives := first.endedBy == "" && !removed && !first.mayBeUnmatched() && now.before(lifeEnd)
+	known = now.before(windowEnd) && (first.got || lives)
 	free = windowEnd.before(now) || !first.got && !first.handedOut &&
-		!first.buried && (first.gone || lifeEnd.before(now))
+		!first.buried && (first.gone || removed || lifeEnd.before(now))
 	return known, free
+}
+
+// removedForAll says whether an operator has removed m from a group, and no other group still has m.
+func (b *books) removedForAll(m *message) bool {
+	return slices.ContainsFunc(b.groups, func(g *group) bool { return g.removed[m] }) &&
+		!slices.ContainsFunc(b.groups, func(g *group) bool { return g.debts[m] != nil })
 }
 
 // mayBeTooLate says whether the queue may refuse to make a message due at that time.

@@ -63,6 +63,7 @@ var repertoire = []struct {
 	{(*story).changeFilter, 2, true, recovery},
 	{(*story).act, 4, true, acts},
 	{(*story).recoverUnmatched, 3, false, recovery},
+	{(*story).recoverSkipped, 3, false, recovery},
 	{(*story).redriveAll, 2, true, redrives},
 	{(*story).apply, 1, true, applies},
 	{(*story).beginBackup, 1, true, backups},
