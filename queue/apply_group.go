@@ -57,6 +57,7 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 		t.reviewAll()
 	case GroupReset:
 		start := t.startOf(c.Start)
+		t.siftUpTo(start)
 		t.beginReview(c.ID, start)
 		g = t.edit(c.ID)
 		if t.resetGroup(g, start); g.present != nil && g.start < t.meta.Last {

@@ -311,6 +311,7 @@ func (t *tx) dropForRoom(n, size uint64) {
 		return true
 	}
 	eachStored(t.r, &t.meta, step)
+	t.siftUpTo(to)
 	t.dropTo(to, false)
 }
 

@@ -218,6 +218,21 @@ func TestEveryUnprocessedEndIsCounted(t *testing.T) {
 	m.RequireSame()
 }
 
+func TestASkippedMessageIsNeverCountedAsLost(t *testing.T) {
+	m := shardAt(t, queue.LevelEnds,
+		queue.QueueOptions{Mode: queue.ModeLog, MaxMessages: 2, Overflow: queue.OverflowDropOldest})
+	g := subscribe(t, m, t0, ofType("a"))
+	put(m, t0, typed("bb")...)
+	put(m, t0, typed("ab")...)
+	info, _ := m.Group(g)
+	require.Equal(t, queue.GroupCounters{Assigned: 4, Unfinished: 2, Skipped: 2}, info.Counters)
+	require.Zero(t, info.LostAt)
+
+	resetToLatest(m, g)
+	require.Equal(t, queue.GroupCounters{Assigned: 1, Purged: 1}, countersOf(m, g))
+	m.RequireSame()
+}
+
 // endsModel adds to filterModel that a message stays stored until some group has settled it, whichever groups come and
 // go, and that a group can recover each stored message that it has skipped, once.
 type endsModel struct {

@@ -30,6 +30,17 @@ func (t *tx) giveUpUnmatched(n uint64) {
 	t.meta.Unmatched, t.meta.UnmatchedAt = t.meta.Unmatched+n, t.now()
 }
 
+// siftUpTo takes a step of the sift before the messages up to an address end. A group would otherwise count those that
+// its filter refuses as dropped or removed.
+func (t *tx) siftUpTo(a Address) {
+	if t.meta.FormatLevel < LevelEnds {
+		return
+	}
+	if sifted, _, _ := siftSpan(t.allGroups(), t.meta.Last); sifted < a {
+		t.sift()
+	}
+}
+
 // passedOver counts the unfinished messages and dead letters that a reset to a start would end for a group.
 func (t *tx) passedOver(g *group, start Address) uint64 {
 	if t.meta.FormatLevel < LevelEnds || start <= g.start {
