@@ -68,11 +68,26 @@ func (t *tx) tendUnmatched(c *UnmatchedChange, r *Result) {
 	case c.Group == 0:
 		t.evictWhile(func() bool { return t.meta.UnmatchedKept.Charge() > c.KeepBytes })
 	default:
-		r.Acks = t.recoverUnmatched(c)
+		r.Acks = t.recoverMakingRoom(c.Group, c.Recover)
 	}
 }
 
-func (t *tx) recoverUnmatched(c *UnmatchedChange) (states []AckState) {
+// recoverMakingRoom tries again if a copy lacks room, because finished messages must not be the reason.
+func (t *tx) recoverMakingRoom(id GroupID, list []Address) []AckState {
+	states, lacking := t.recoverUnmatched(&UnmatchedChange{Group: id, Recover: list})
+	last := len(states) - 1
+	if last < 0 || states[last] != AckUnknown {
+		return states
+	}
+	if !t.collectForRoom(1, lacking, false) {
+		return states[:last] // The next command goes on collecting.
+	}
+	again, _ := t.recoverUnmatched(&UnmatchedChange{Group: id, Recover: list[last : last+1]})
+	return append(states[:last], again...)
+}
+
+// recoverUnmatched also returns the size of the copy that has lacked room.
+func (t *tx) recoverUnmatched(c *UnmatchedChange) (states []AckState, lacking uint64) {
 	e, read := &enqueuer{tx: t}, 0
 	defer e.writeBits()
 	judged, history := t.judgedTo(), loadFilterHistory(t.r, c.Group)
@@ -103,10 +118,10 @@ func (t *tx) recoverUnmatched(c *UnmatchedChange) (states []AckState) {
 			states[i] = AckDone
 		default:
 			states[i] = AckUnknown
-			return states
+			return states, message.head.size
 		}
 	}
-	return states
+	return states, 0
 }
 
 // renew replaces a message that every group has finished by a copy under the next address.

@@ -141,6 +141,12 @@ func TestACopyNeedsRoom(t *testing.T) {
 	r := m.Do(&queue.Retention{Stamp: t0, Unmatched: &queue.UnmatchedChange{Group: g, Recover: []queue.Address{1, 2}}})
 	require.Equal(t, []queue.AckState{queue.AckDone, queue.AckUnknown}, r.Acks)
 	require.Equal(t, []queue.Address{1, 2}, waiting(t, m, other))
+
+	ackFor(m, g, 3, 3)
+	r = m.Do(&queue.Retention{Stamp: t0, Unmatched: &queue.UnmatchedChange{Group: g, Recover: []queue.Address{2}}})
+	require.Equal(t, []queue.AckState{queue.AckDone}, r.Acks, "a finished message takes no room")
+	require.Equal(t, []queue.Address{4}, waiting(t, m, g))
+	m.RequireSame()
 }
 
 func TestTheHistoryOfFiltersIsBounded(t *testing.T) {
