@@ -88,6 +88,23 @@ func TestADeletedQueueTakesNoPublishAtALaggingHost(t *testing.T) {
 	})
 }
 
+func TestANewHomeRefusesNoResetOrDeletion(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 5*time.Minute)
+		leader, c := f.awaitLeader(nil), f.clientOf(testTenant)
+		f.group("g", leader)
+		read, err := leader.group(f.ctx, "q", nil, "g")
+		require.NoError(t, err)
+		_, err = c.MoveGroup(f.ctx, "q", "g", f.follower().id)
+		require.NoError(t, err)
+
+		_, err = read.Reset(f.ctx, queue.Start{Kind: queue.StartLatest})
+		require.NoError(t, err)
+		require.NoError(t, read.Delete(f.ctx))
+		require.True(t, code.Is(read.Delete(f.ctx), code.UnknownGroup))
+	})
+}
+
 // lateChange cancels, reschedules or removes one delayed message, and says whether that was confirmed.
 type lateChange func(ctx context.Context, c *client.Client, address uint64) bool
 

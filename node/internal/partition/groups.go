@@ -82,18 +82,18 @@ func (p *Partition) CreateGroup(ctx context.Context, r api.CreateGroup, first qu
 	return p.groupInfo(r.Queue, g, p.HomeStats()), nil
 }
 
-// Delete deletes the group, unless its epoch has changed since it was read.
+// Delete deletes the group.
 func (g Group) Delete(ctx context.Context) error {
-	err := g.propose(ctx, queue.Group{Op: queue.GroupDelete, ExpectedEpoch: g.info.Epoch})
+	err := g.proposeAtEpoch(ctx, queue.Group{Op: queue.GroupDelete})
 	if err == nil {
 		g.p.quotas.GroupsChanged(ctx, g.p.shard, queue.UsageOf(g.p.reader))
 	}
 	return err
 }
 
-// Reset gives the group another start, unless its epoch has changed since it was read.
+// Reset gives the group another start.
 func (g Group) Reset(ctx context.Context, start queue.Start) (api.GroupInfo, error) {
-	return g.after(g.propose(ctx, queue.Group{Op: queue.GroupReset, ExpectedEpoch: g.info.Epoch, Start: start}))
+	return g.after(g.proposeAtEpoch(ctx, queue.Group{Op: queue.GroupReset, Start: start}))
 }
 
 // Configure replaces one version of the group's configuration; what clients cannot set stays.
@@ -133,6 +133,20 @@ func (g Group) propose(ctx context.Context, cmd queue.Group) error {
 		return err
 	}
 	return g.awaitHome(ctx)
+}
+
+// proposeAtEpoch proposes a command that expects the group's epoch, and again if only that has changed meanwhile. A
+// new home raises the epoch, as after each wake of a cold partition, and the operator's command is still meant.
+func (g Group) proposeAtEpoch(ctx context.Context, cmd queue.Group) error {
+	for {
+		cmd.ExpectedEpoch = g.info.Epoch
+		err := g.propose(ctx, cmd)
+		now, ok := g.p.reader.Group(g.info.ID)
+		if !code.Is(err, code.MutationFenced) || !ok || now.Epoch == g.info.Epoch {
+			return err
+		}
+		g.info = now
+	}
 }
 
 // after describes the group after a change that has ended with err.
