@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/internal/usermodel"
@@ -28,16 +29,12 @@ var modelFor = flag.Duration("model", 0, "how long TestUsersModel begins new epi
 
 // TestUsersModel holds a fleet to docs/reference/message-life.md. An episode is named for its seed.
 func TestUsersModel(t *testing.T) {
-	runModel(t, true, func(t *testing.T, seed uint64) usermodel.Fleet { return openModelFleet(t, seed, nil) })
+	runModel(t, false)
 }
 
 // TestUsersModelCold is TestUsersModel on a fleet whose queues go cold after a second.
 func TestUsersModelCold(t *testing.T) {
-	runModel(t, false, func(t *testing.T, seed uint64) usermodel.Fleet {
-		f := &coolingModelAdapter{modelAdapter: openModelFleet(t, seed, coolsAtOnce)}
-		t.Cleanup(f.requireWakes)
-		return f
-	})
+	runModel(t, true)
 }
 
 // TestUsersModelLimits holds a fleet to docs/reference/flow-control.md. An episode is named for its seed.
@@ -46,37 +43,51 @@ func TestUsersModelLimits(t *testing.T) {
 	first, began := testseed.Or(t, 1), time.Now()
 	for seed := first; !t.Failed() && (seed < first+3 || time.Since(began) < *modelFor); seed++ {
 		fleettest.Case(t, fmt.Sprint(seed), func(t *testing.T) {
-			var fleet usermodel.Fleet
-			if seed%3 == 0 {
-				fleet = &coolingModelAdapter{modelAdapter: openModelFleet(t, seed, coolsAtOnce)}
-			} else {
-				fleet = openModelFleet(t, seed, nil)
-			}
-			if err := usermodel.LimitsEpisode(t.Context(), fleet, seed); err != nil {
+			if err := usermodel.LimitsEpisode(t.Context(), openModel(t, seed, seed%3 == 0), seed); err != nil {
 				t.Fatal(err)
 			}
 		})
 	}
 }
 
-// runModel with allPairs adds episodes until every pair of features has met, because timing decides some steps.
-func runModel(t *testing.T, allPairs bool, open func(*testing.T, uint64) usermodel.Fleet) {
+// runModel runs an episode of stories and one of races for each seed. Unless the fleet is cold, it adds stories until
+// every pair of features has met, because timing decides some steps.
+func runModel(t *testing.T, cold bool) {
 	testtier.Integration(t, "a quarter of a minute of CPU for each episode")
 	first, began := testseed.Or(t, 1), time.Now()
 	var total usermodel.Counts
-	lacksPairs := func() bool { return allPairs && len(total.Unmet()) > 0 }
+	var races usermodel.RaceCounts
+	lacksPairs := func() bool { return !cold && len(total.Unmet()) > 0 }
 	for seed := first; !t.Failed() && (seed == first || seed < first+5 && lacksPairs() ||
 		time.Since(began) < *modelFor); seed++ {
 		fleettest.Case(t, fmt.Sprint(seed), func(t *testing.T) {
-			counts, err := usermodel.Episode(t.Context(), open(t, seed), seed)
+			fleet := openModel(t, seed, cold)
+			if cooling, ok := fleet.(*coolingModelAdapter); ok {
+				t.Cleanup(cooling.requireWakes)
+			}
+			counts, err := usermodel.Episode(t.Context(), fleet, seed)
 			total.Add(counts)
 			t.Log(counts, counts.Unmet())
 			if err != nil {
 				t.Fatal(err)
 			}
 		})
+		if seed == first || *modelFor > 0 {
+			fleettest.Case(t, fmt.Sprint(seed, "-races"), func(t *testing.T) {
+				counts, err := usermodel.RaceEpisode(t.Context(), openModel(t, seed, cold), seed)
+				races.Add(counts)
+				t.Log(counts)
+				if err != nil {
+					t.Fatal(err)
+				}
+			})
+		}
 	}
-	t.Logf("seed %d, %v: %v", first, time.Since(began).Round(time.Second), total)
+	t.Logf("seed %d, %v: %v; %v", first, time.Since(began).Round(time.Second), total, races)
+	require.Positive(t, races.Confirmed)
+	require.Positive(t, races.Late)
+	require.Positive(t, races.Growths)
+	require.Positive(t, total.Sums)
 	require.Positive(t, total.Stories)
 	require.Positive(t, total.Delivered)
 	require.Positive(t, total.Filtered)
@@ -87,11 +98,18 @@ func runModel(t *testing.T, allPairs bool, open func(*testing.T, uint64) usermod
 	require.False(t, lacksPairs(), "no story has used: %q", total.Unmet())
 }
 
-// modelAdapter implements usermodel.Fleet. The hosts share a clock that can be moved.
+// modelAdapter implements usermodel.Lagging. The hosts share a clock that can be moved.
 type modelAdapter struct {
 	*faultFleet
 	*movableClock
 	commands.Commands
+}
+
+func openModel(t *testing.T, seed uint64, cold bool) usermodel.Lagging {
+	if cold {
+		return &coolingModelAdapter{modelAdapter: openModelFleet(t, seed, coolsAtOnce)}
+	}
+	return openModelFleet(t, seed, nil)
 }
 
 // openModelFleet opens two full hosts and a witness for an odd seed, else three full hosts.
@@ -135,6 +153,12 @@ func (f modelAdapter) Advance(by time.Duration) {
 		n.raft.Clock().Reading() // puts off the next reading, which must not see one clock moved and the other not
 	}
 	f.ahead.Add(int64(by))
+}
+
+func (f modelAdapter) Lag(random *rand.Rand) {
+	f.net.Heal()
+	lag := time.Duration(10+random.IntN(40)) * time.Millisecond
+	f.deaf(uint64(1+random.IntN(len(f.Addrs()))), faultnet.Rule{Delay: lag, Only: faultnet.Entries})
 }
 
 // Restart restarts the whole fleet, or one host with or without handing over.

@@ -59,8 +59,7 @@ func (s *story) acted(g *group, m *message, act pb.Act) {
 	case pb.Act_ACT_RETRY:
 		d.retry = span{}
 	case pb.Act_ACT_REMOVE:
-		delete(g.debts, m)
-		g.removed[m] = true
+		g.end(m, asRemoved)
 	case pb.Act_ACT_BURY:
 		d.dead, m.buried = true, true
 	}

@@ -249,6 +249,6 @@ func (s *story) purgeDead() error {
 	s.note("%q dead purge %v", g.name, m)
 	_, err := change(s, api.PurgeDeadLetters,
 		&pb.PurgeDeadLettersRequest{Queue: s.queue, Group: g.name, Addresses: []uint64{m.address}})
-	delete(g.debts, m)
+	g.end(m, asRemoved)
 	return err
 }

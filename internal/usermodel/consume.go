@@ -222,7 +222,8 @@ func (s *story) settled(g *group, m *message, v verb, length time.Duration) {
 	m.got = m.got || v != release && m.endedBy == ""
 	switch v {
 	case ack:
-		delete(g.debts, m)
+		// The ack of a message that has ended otherwise succeeds too, and changes no count.
+		g.end(m, asAcked.onlyIf(!m.gone)|g.termsOf(m, s.during)&(asExpired|asDropped|asRemoved))
 	case nack:
 		d.retry, d.dead = s.during.add(length), d.mayBeDead && s.during.before(m.lifeEnd(d))
 	case reject:

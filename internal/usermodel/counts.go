@@ -23,6 +23,7 @@ type Counts struct {
 	Acted    int // acts of an operator that have changed a message
 	Returned int // letters that a redrive has stored anew
 	Restored int // unfinished messages that were found in a restored backup
+	Sums     int // comparisons of a group's counts with the books
 
 	met map[pair]bool
 }
@@ -39,6 +40,7 @@ func (c *Counts) Add(other Counts) {
 	c.Acted += other.Acted
 	c.Returned += other.Returned
 	c.Restored += other.Restored
+	c.Sums += other.Sums
 	if c.Ended == nil {
 		c.Ended, c.met = map[string]int{}, map[pair]bool{}
 	}
@@ -56,14 +58,14 @@ func (c Counts) String() string {
 		each = append(each, fmt.Sprintf("%s %d", name, c.Ended[name]))
 	}
 	return fmt.Sprintf("stories=%d undecided=%d delivered=%d listed=%d ended-by-rule=%d (%s) filtered=%d fired=%d "+
-		"acted=%d returned=%d restored=%d pairs=%d/%d lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed, ended,
-		strings.Join(each, ", "), c.Filtered, c.Fired, c.Acted, c.Returned, c.Restored,
+		"acted=%d returned=%d restored=%d sums=%d pairs=%d/%d lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed,
+		ended, strings.Join(each, ", "), c.Filtered, c.Fired, c.Acted, c.Returned, c.Restored, c.Sums,
 		len(c.met), len(c.met)+len(c.Unmet()), c.Lost)
 }
 
 func (s *story) counts() Counts {
 	c := Counts{Ended: map[string]int{}, Acted: s.acts, Returned: s.returns, Restored: s.restored, Lost: s.unsaved,
-		met: map[pair]bool{}}
+		Sums: s.sums, met: map[pair]bool{}}
 	for _, p := range pairsOf(func(f feature) bool { return s.used[f] }) {
 		c.met[p] = true
 	}

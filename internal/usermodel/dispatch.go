@@ -64,11 +64,10 @@ func (s *story) setLimits(g *group, limits *pb.Limits) error {
 // configureGroup changes the policy that the fleet lists.
 func (s *story) configureGroup(g *group, edit func(*pb.GroupConfig)) (*pb.ConfigureGroupResponse, error) {
 	list, err := repeatable(&s.link, api.ListGroups, &pb.ListGroupsRequest{Queue: s.queue})
-	at := slices.IndexFunc(list.GetGroups(), func(listed *pb.Group) bool { return listed.Name == g.name })
-	if err != nil || at < 0 {
+	have := groupIn(list.GetGroups(), g.adminName())
+	if have == nil {
 		return nil, errors.Join(err, fmt.Errorf("group %q is not listed", g.name))
 	}
-	have := list.Groups[at]
 	edit(have.Config)
 	return change(s, api.ConfigureGroup, &pb.ConfigureGroupRequest{
 		Queue: s.queue, Name: g.name, Config: have.Config, ExpectedVersion: have.ConfigVersion})

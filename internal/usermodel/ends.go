@@ -33,6 +33,9 @@ const (
 	byUnmatchedRoom rule = "unmatched-room"
 )
 
+// drops says whether a group counts an end by the rule as dropped.
+func (r rule) drops() bool { return r == byAge || r == bySize || r == byOverflow }
+
 // noteEnds notes for each message whether a rule allows its removal by now.
 func (b *books) noteEnds(now span) {
 	if b.quota > 0 && b.charge(now, true) >= b.quota {

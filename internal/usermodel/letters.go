@@ -83,9 +83,12 @@ func (s *story) readLetters() error {
 	return nil
 }
 
-// passOn notes that a dead letter has a copy, which takes its place.
+// passOn notes that a dead letter has a copy, which takes its place. A purge or a limit may end the letter while its
+// copy is on the way.
 func (g *group) passOn(m *message) {
-	delete(g.debts, m)
+	if g.debts[m] != nil {
+		g.end(m, asDead|g.termsOf(m, span{})&(asDropped|asRemoved))
+	}
 	g.copied[m] = true
 }
 
@@ -196,7 +199,7 @@ func (s *story) returned(g *group, old *message, address uint64, at span) {
 	m := s.renew(old, address, at)
 	s.note("%v has returned as %v", old, m)
 	m.only, m.others = g, slices.Clone(s.groups)
-	g.offer(m)
+	s.offerToOne(m)
 	g.passOn(old)
 	delete(s.letters, letter{g.name, old})
 	s.returns++

@@ -37,14 +37,15 @@ type method[Q, A any] func(api, context.Context, *connect.Request[Q]) (*connect.
 
 // link makes one user's calls, one at a time. Copies share the connections.
 type link struct {
-	ctx    context.Context
-	clock  func() time.Time
-	hangUp func()
-	fleet  Fleet
-	client *http.Client
-	hosts  []api
-	turn   int  // selects the host
-	during span // the last call
+	ctx      context.Context
+	clock    func() time.Time
+	hangUp   func()
+	fleet    Fleet
+	client   *http.Client
+	hosts    []api
+	turn     int     // selects the host
+	during   span    // the last call
+	refusals []error // of its attempts that were repeated
 	// overQuota makes QUOTA_EXCEEDED final. Otherwise that refusal must end by itself: a host may count by a late
 	// report.
 	overQuota bool
@@ -79,6 +80,7 @@ func repeatable[Q, A any](l *link, m method[Q, A], request *Q) (*A, error) {
 // call asks the hosts in turn until one answers or refuses for good. Unless the call is harmless, an attempt of
 // unknown outcome ends it with errUndecided.
 func call[Q, A any](l *link, m method[Q, A], request *Q, harmless bool) (*A, error) {
+	l.refusals = nil
 	for began := l.clock(); ; {
 		answer, err := m(l.hosts[l.turn%len(l.hosts)], l.ctx, connect.NewRequest(request))
 		l.during = between(began, l.clock())
@@ -92,6 +94,7 @@ func call[Q, A any](l *link, m method[Q, A], request *Q, harmless bool) (*A, err
 		case !harmless && detail.GetEffect() != pb.Effect_EFFECT_NONE:
 			return nil, fmt.Errorf("%w: %T: %v", errUndecided, request, err)
 		}
+		l.refusals = append(l.refusals, err)
 		if l.turn++; l.turn%len(l.hosts) == 0 {
 			time.Sleep(pollEvery)
 		}

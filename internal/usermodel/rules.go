@@ -56,6 +56,8 @@ type message struct {
 	gone      bool // certainly, since goneAt at the latest
 	goneAt    span
 	lost      bool
+	// mayBeDropped says that a limit may have removed the message before a purge or a cancel did.
+	mayBeDropped bool
 }
 
 type group struct {
@@ -68,8 +70,13 @@ type group struct {
 	copied map[*message]bool // to the dead-letter queue
 	// The messages that the group's start covers, and those of them that its filter has matched.
 	covers, matched map[*message]bool
-	removed         map[*message]bool // by an operator
 	recovered       map[*message]bool // as a copy; a reset keeps these
+
+	// The group counts its backlog, the messages above lastAtStart, and those that its last reset has passed over.
+	backlog     map[*message]terms // uncounted if the message may have been gone at the start
+	lastAtStart uint64
+	passed      tally
+	ended       map[*message]terms // the debts that the group has finished
 
 	limitsSince span // the last change of its limits
 	closures    []closure
@@ -105,7 +112,9 @@ func (m *message) is(b *pb.BrowsedMessage) bool {
 		m.kind == headerOf(b.Headers, typeHeader)
 }
 
-func (m *message) remove(by rule, at span) { m.gone, m.goneAt, m.endedBy = true, at, by }
+func (m *message) remove(by rule, at span) {
+	m.gone, m.goneAt, m.endedBy, m.mayBeDropped = true, at, by, m.endedBy.drops()
+}
 
 // lifeEnd returns when the message expires for the group that has d, or for any other if d is nil.
 func (m *message) lifeEnd(d *debt) span {
@@ -166,15 +175,16 @@ func (b *books) find(address uint64) *message {
 // start gives a new or reset group its stored messages.
 func (b *books) start(g *group, at *pb.Start, now span) {
 	before, first := g.debts, g.debts == nil && len(b.groups) == 1
+	gets := b.stored(func(m *message) bool {
+		return at.At != "latest" && m.address >= at.Address && m.stamp >= at.UnixMs
+	})
+	b.restartCounts(g, gets, now)
 	g.debts, g.copied = map[*message]*debt{}, map[*message]bool{}
-	g.covers, g.matched, g.removed = map[*message]bool{}, map[*message]bool{}, map[*message]bool{}
+	g.covers, g.matched = map[*message]bool{}, map[*message]bool{}
 	if before == nil {
 		g.recovered = map[*message]bool{}
 	}
-	for _, m := range b.stored() {
-		if at.At == "latest" || m.address < at.Address || m.stamp < at.UnixMs {
-			continue
-		}
+	for _, m := range gets {
 		awaited := first || before[m] != nil || m.kept(now)
 		m.unlisted, m.owned = false, true
 		if m.only == nil || m.only == g || b.reclaims() && !m.isCopy && !slices.Contains(m.others, g) {
@@ -307,7 +317,7 @@ func (b *books) dedup(first *message, now span) (known, free bool) {
 
 // removedForAll says whether an operator has removed m from a group, and no other group still has m.
 func (b *books) removedForAll(m *message) bool {
-	return slices.ContainsFunc(b.groups, func(g *group) bool { return g.removed[m] }) &&
+	return slices.ContainsFunc(b.groups, func(g *group) bool { return g.ended[m] == asRemoved }) &&
 		!slices.ContainsFunc(b.groups, func(g *group) bool { return g.debts[m] != nil })
 }
 

@@ -19,7 +19,7 @@ func example() (b *books, g *group, first, second *message) {
 	second = &message{address: 2, key: "k", published: minute(0), due: minute(0)}
 	g = &group{config: &pb.GroupConfig{}}
 	options := &pb.QueueOptions{Ordering: pb.Ordering_ORDERING_KEY, DedupMs: ms(time.Hour)}
-	b = &books{options: options, messages: []*message{first, second}, groups: []*group{g}}
+	b = &books{options: options, messages: []*message{first, second}, groups: []*group{g}, last: 2}
 	b.start(g, &pb.Start{}, minute(0))
 	return b, g, first, second
 }
@@ -114,6 +114,75 @@ func TestAFilterIsNoExcuse(t *testing.T) {
 	require.Equal(t, byUnmatchedAge, b.unwanted(second, minute(24*60+1)))
 	b.options.MaxMessages = 1
 	require.False(t, b.overfull(0, 1, minute(1)), "unmatched messages excuse no refusal")
+}
+
+func TestALeavingGroupEndsNoProtection(t *testing.T) {
+	b, filtered, delayed, _ := example()
+	filtered.choice, delayed.life = choices[0], 0
+	visitor := &group{config: &pb.GroupConfig{}}
+	b.start(filtered, &pb.Start{}, minute(1))
+	b.groups = append(b.groups, visitor)
+	b.start(visitor, &pb.Start{}, minute(1))
+	b.start(visitor, &pb.Start{At: "latest"}, minute(2))
+	require.Equal(t, tally{asRemoved: 2}, b.tallyOf(visitor, false, minute(2)))
+	require.Empty(t, b.unwanted(delayed, minute(24*60+9)), "the time counts from the due time")
+	require.Equal(t, byUnmatchedAge, b.unwanted(delayed, minute(24*60+10)))
+}
+
+func TestARemovalFreesTheDedupID(t *testing.T) {
+	b, g, _, m := example()
+	b.options.Mode = pb.QueueMode_QUEUE_MODE_LOG
+	other := &group{config: &pb.GroupConfig{}}
+	b.groups = append(b.groups, other)
+	b.start(other, &pb.Start{}, minute(0))
+	for _, from := range []*group{g, other} {
+		from.end(m, asRemoved)
+		known, free := b.dedup(m, minute(1))
+		require.Equal(t, []bool{from == g, from == other}, []bool{known, free})
+	}
+}
+
+func TestEachEndMustBeCountedUnderItsName(t *testing.T) {
+	books := tally{asAcked: 2, asDropped: 1, asExpired | asUnfinished: 1, asSkipped | uncounted: 1}
+	for want, ends := range map[string]*pb.GroupEnds{
+		"do not add up":         {Stored: 5, Acked: 2, Dropped: 1, Expired: 1},
+		"count as acked":        {Stored: 4, Acked: 3, Dropped: 1},
+		"count as expired, not": {Stored: 4, Acked: 2, Expired: 2},
+		"count as removed":      {Stored: 5, Acked: 2, Dropped: 1, Expired: 1, Removed: 1},
+		"expired or unfinished": {Stored: 3, Acked: 2, Dropped: 1},
+	} {
+		require.ErrorContains(t, books.judge(ends), want)
+	}
+	require.NoError(t, books.judge(&pb.GroupEnds{Stored: 4, Acked: 2, Dropped: 1, Expired: 1}))
+	require.NoError(t, books.judge(&pb.GroupEnds{Stored: 5, Acked: 2, Dropped: 1, Unfinished: 1, Skipped: 1}))
+}
+
+func TestACommandBindsFromItsAnswerOn(t *testing.T) {
+	purge, all := interval{10, 20}, &team{}
+	for name, c := range map[string]struct {
+		stored, received, acked interval
+		want                    terms
+		fault                   string
+	}{
+		"purged":                 {stored: interval{1, 2}, want: asRemoved},
+		"acked before":           {interval{1, 2}, interval{3, 4}, interval{5, 6}, asAcked, ""},
+		"acked meanwhile":        {interval{1, 2}, interval{3, 4}, interval{11, 12}, asAcked | asRemoved, ""},
+		"a receive in transit":   {interval{1, 2}, interval{19, 21}, interval{22, 23}, asRemoved, ""},
+		"a later receive":        {interval{1, 2}, interval{21, 22}, interval{23, 24}, 0, "not binding"},
+		"published meanwhile":    {interval{11, 12}, interval{21, 22}, interval{23, 24}, asAcked | asRemoved, ""},
+		"published later, gone":  {stored: interval{21, 22}, fault: "lost"},
+		"received after its ack": {interval{21, 22}, interval{25, 26}, interval{23, 24}, 0, "it is acked"},
+	} {
+		e := &entry{stored: c.stored}
+		if c.acked != (interval{}) {
+			e.received, e.acked = map[*team][]interval{all: {c.received}}, map[*team]interval{all: c.acked}
+		}
+		r := &racer{effects: []effect{func(_ *team, e *entry, x *expectation) { x.removeUpTo(e, purge, "purged") }}}
+		got, err := r.expectationOf(all, e).judge(all, e)
+		if require.Equal(t, c.want, got, name); c.fault != "" {
+			require.ErrorContains(t, err, c.fault, name)
+		}
+	}
 }
 
 func TestOnlyAPublishExcusesADrop(t *testing.T) {

@@ -1,6 +1,7 @@
 // Package usermodel checks a fleet against docs/reference/message-life.md, through the public API alone. Its one rule:
 // an acknowledged message is delivered to every group that should have it, or is still listed, or was ended by an ack,
 // by a removal that named it, or by a limit or time that the user set and that this message really passed (ends.go).
+// Each group must also count each end under its right name (sum.go), and a confirmed command binds at once (race.go).
 //
 // The model is written from the docs and the .proto file, and must not borrow from the state machine: a belief that
 // both share is a fault that neither finds.
@@ -128,7 +129,7 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 			}
 			restores.hangUp()
 			fleet.Restart(random)
-			together(all, func(s *story) error { s.note("hosts have restarted"); return s.audit() })
+			together(all, func(s *story) error { s.note("hosts have restarted"); return s.auditSums(false) })
 		}
 	}
 	together(all, (*story).finish)

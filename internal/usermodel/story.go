@@ -31,6 +31,7 @@ type story struct {
 	restored, unsaved int     // claims that backups have held, and lacked
 
 	acts   int // that have changed a message
+	sums   int // of groups, that were compared
 	serial int // of bodies and group names
 	trace  []string
 	err    error // has stopped the story
@@ -169,7 +170,7 @@ func (s *story) roundWithPause(before int) error {
 			return err
 		}
 	}
-	return s.audit()
+	return s.auditSums(false)
 }
 
 // finish asks for everything that is still owed, also to a group that comes last.
@@ -198,7 +199,7 @@ func (s *story) finish() error {
 			return err
 		}
 	}
-	return s.audit()
+	return s.auditSums(true)
 }
 
 // change makes a call that changes the queue. The books' old state may have held until the answer, so change notes

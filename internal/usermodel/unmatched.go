@@ -86,9 +86,17 @@ func (s *story) recoverSkipped() error {
 	}
 	copied := s.renew(m, s.last+1, s.during)
 	copied.only, copied.isCopy, g.recovered[m] = g, true, true
-	g.offer(copied)
+	s.offerToOne(copied)
 	s.use(recovery)
 	return s.audit()
+}
+
+// offerToOne follows a new message that is meant for one group. The others skip it, as if by their filters.
+func (b *books) offerToOne(m *message) {
+	for _, g := range b.groups {
+		g.covers[m] = true
+	}
+	m.only.offer(m)
 }
 
 // recoverFor gives a group a filter that matches m, and asks for the recovery of m.
