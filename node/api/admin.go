@@ -203,7 +203,7 @@ func (s adminService) purgeAll(ctx context.Context, m *tierqv1.PurgeQueueRequest
 		return nil, code.New(code.InvalidArgument, "partition: to_address applies to one partition, and the queue "+
 			"has %d: name it", n)
 	}
-	return route.Each(s.PurgeQueue, func(parts []*tierqv1.PurgeQueueResponse) *tierqv1.PurgeQueueResponse {
+	return route.ChangeEach(s.PurgeQueue, func(parts []*tierqv1.PurgeQueueResponse) *tierqv1.PurgeQueueResponse {
 		out := &tierqv1.PurgeQueueResponse{Repeated: true}
 		for _, p := range parts {
 			out.Purged += p.GetPurged()

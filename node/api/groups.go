@@ -141,7 +141,7 @@ func (s groupService) ResetGroup(ctx context.Context, req *connect.Request[tierq
 		if err := oneStart(m.GetStart(), n); err != nil {
 			return nil, err
 		}
-		return route.Each(s.ResetGroup, route.MergeGroup)(ctx, m, n)
+		return route.ChangeEach(s.ResetGroup, route.MergeGroup)(ctx, m, n)
 	}
 	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.ResetGroupResponse, error) {
 		g, err := s.backend.ResetGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), start)
