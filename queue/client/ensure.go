@@ -50,7 +50,11 @@ func (c *Client) changeQueue(ctx context.Context, have *tierqv1.Queue, want *tie
 		_, err = c.ConfigureQueue(ctx, want.Name, options)
 	}
 	if err == nil && ds.Need(declare.Grow) {
-		_, err = c.GrowQueue(ctx, want.Name, want.Partitions)
+		var grown *tierqv1.GrowQueueResponse
+		grown, err = c.growQueue(ctx, &tierqv1.GrowQueueRequest{Queue: want.Name, Partitions: want.Partitions})
+		for _, warning := range grown.GetWarnings() {
+			c.warn(warning, zap.String("queue", want.Name))
+		}
 	}
 	return unchanged("queue", want.Name, ds, err)
 }

@@ -54,14 +54,17 @@ func (c *Client) ConfigureQueue(ctx context.Context, queue string, options *tier
 }
 
 // GrowQueue begins to give a queue without key order more partitions, so many in all. The fleet goes on by itself: they are open when
-// DescribeQueue lists them. The same again is the same growth.
+// DescribeQueue lists them. The same again is the same growth. Keys that move leave their limits and holds behind, and
+// Preview says beforehand whether the queue has any.
 func (c *Client) GrowQueue(ctx context.Context, queue string, partitions uint32) (*tierqv1.Queue, error) {
-	return c.growQueue(ctx, &tierqv1.GrowQueueRequest{Queue: queue, Partitions: partitions})
+	res, err := c.growQueue(ctx, &tierqv1.GrowQueueRequest{Queue: queue, Partitions: partitions})
+	return res.GetQueue(), err
 }
 
 // CancelGrowth takes back partitions that are not open yet.
 func (c *Client) CancelGrowth(ctx context.Context, queue string) (*tierqv1.Queue, error) {
-	return c.growQueue(ctx, &tierqv1.GrowQueueRequest{Queue: queue, Cancel: true})
+	res, err := c.growQueue(ctx, &tierqv1.GrowQueueRequest{Queue: queue, Cancel: true})
+	return res.GetQueue(), err
 }
 
 // Growths tells of queues that grow, of one or of all (""), how far they are, and what they wait for.
@@ -76,12 +79,8 @@ func (c *Client) Growths(ctx context.Context, queue string) ([]*tierqv1.Growth, 
 	return res.Growths, nil
 }
 
-func (c *Client) growQueue(ctx context.Context, req *tierqv1.GrowQueueRequest) (*tierqv1.Queue, error) {
-	res, err := call(ctx, c, writeTo(c.leaderOf(req.Queue, nil), true), func(a *apis) method[tierqv1.GrowQueueRequest, tierqv1.GrowQueueResponse] { return a.admin().GrowQueue }, req)
-	if err != nil {
-		return nil, err
-	}
-	return res.Queue, nil
+func (c *Client) growQueue(ctx context.Context, req *tierqv1.GrowQueueRequest) (*tierqv1.GrowQueueResponse, error) {
+	return call(ctx, c, writeTo(c.leaderOf(req.Queue, nil), true), func(a *apis) method[tierqv1.GrowQueueRequest, tierqv1.GrowQueueResponse] { return a.admin().GrowQueue }, req)
 }
 
 // PauseQueue stops deliveries of all groups of a queue; publishing, acks and leases go on.
