@@ -35,6 +35,9 @@ func testAlerts(f *adminFleet) {
 		"tierq_backup_age_seconds":         nil, // not in a development fleet
 		"tierq_memory_low":                 nil, // not in an embedded host
 		"tierq_trail_lost_total":           nil,
+
+		"tierq_partition_unmatched_total":          {"queue", "partition"},
+		"tierq_partition_lost_without_group_total": {"queue", "partition"},
 	}
 	for _, n := range f.d.Nodes {
 		families, err := n.gatherer().Gather()

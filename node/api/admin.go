@@ -320,13 +320,17 @@ func (s adminService) ExplainGroup(ctx context.Context, req *connect.Request[tie
 	}
 	return route.All(ctx, s.router, m, s.explainAll, func() (*tierqv1.ExplainGroupResponse, error) {
 		e, err := s.backend.Explain(ctx, Explain{Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Address: a, Key: m.GetKey()})
+		var ends *tierqv1.GroupEnds
+		if a == 0 && len(m.GetKey()) == 0 { // A key or an address is explained by one partition, not by the whole group.
+			ends = route.ProtoEnds(&e.Group.Counters)
+		}
 		return &tierqv1.ExplainGroupResponse{
 			Verdict: e.Verdict, Text: e.Text, Address: uint64(e.Address), Attempts: e.Attempts, Reason: e.Reason, NotBeforeUnixMs: uint64(e.NotBefore),
 			LeaseDeadlineUnixMs: uint64(e.Deadline), LeaseConsumer: e.Consumer, BlockedBy: uint64(e.BlockedBy), Key: e.Key, Behind: uint64(e.Behind),
 			HomeHost: e.HomeHost, Epoch: uint64(e.Group.Epoch), HomeState: e.HomeState, Ready: uint64(e.Ready), InFlight: uint64(e.InFlight),
 			MaxInFlight: uint64(e.Group.Config.MaxInFlight), Retrying: uint64(e.Retrying), BlockedKeys: uint64(e.BlockedKeys), BlockedMessages: uint64(e.Blocked),
 			Unresolved: uint64(e.Unresolved), WaitingReceives: uint64(e.Waiting), Unfinished: e.Group.Counters.Unfinished, Dead: e.Group.Counters.Dead,
-			Partition: m.GetPartition(), Account: route.ProtoAccount(e.Account), Ends: route.ProtoEnds(&e.Group.Counters),
+			Partition: m.GetPartition(), Account: route.ProtoAccount(e.Account), Ends: ends,
 		}, err
 	})
 }

@@ -50,7 +50,7 @@ func AddLossColumns(t *cli.Table, groups []*tierqv1.Group) {
 }
 
 // AddEndColumns appends what has become of a group's messages to a table of one row. The table has the columns DEAD
-// and UNFINISHED already, which complete the sum. An older host does not report e, and nothing is added then.
+// and UNFINISHED already, which complete the sum. Nothing is added if e is nil.
 func AddEndColumns(t *cli.Table, e *tierqv1.GroupEnds) {
 	if e != nil {
 		t.Columns = append(t.Columns, "STORED", "ACKED", "DEAD_MOVED", "EXPIRED", "DROPPED", "REMOVED", "SKIPPED")

@@ -9632,7 +9632,7 @@ type ExplainGroupResponse struct {
 	Partitions []*ExplainGroupResponse `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The whole group's messages by state.
 	Account *GroupAccount `protobuf:"bytes,27,opt,name=account,proto3" json:"account,omitempty"`
-	// What has become of the whole group's messages.
+	// What has become of the group's messages. Absent if a key or an address is explained.
 	Ends          *GroupEnds `protobuf:"bytes,28,opt,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

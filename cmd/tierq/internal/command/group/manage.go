@@ -81,7 +81,7 @@ func groupExplain(a *cli.App) *cobra.Command {
 		Long: "Explain why a message, a key or a whole group is not being delivered. VERDICT names the cause in\n" +
 			"one word, and TEXT explains it. The verdict leased means that a consumer has the message. The\n" +
 			"verdict held means that its key, or the whole group, is on hold.\n\n" +
-			"The last columns say what has become of the group's messages since its creation or last reset:\n" +
+			"For a whole group, the last columns say what has become of its messages since its creation or reset:\n" +
 			"STORED = ACKED + DEAD + DEAD_MOVED + EXPIRED + DROPPED + REMOVED + SKIPPED + UNFINISHED.",
 		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
