@@ -184,3 +184,9 @@ func TestRefusalOfANackOrExtendTellsThatTheMessageIsGone(t *testing.T) {
 		}
 	})
 }
+
+// A deleted group leaves nothing that tells whether a proposed ack was applied before the deletion.
+func TestAProposedAckOfADeletedGroupMayHaveTakenEffect(t *testing.T) {
+	got := new(Ledger).ackAtEnd(&op{batch: new(batch)}, code.UnknownGroup, true)
+	require.Equal(t, ItemResult{Code: code.UnknownGroup, Effect: code.EffectMaybe}, got)
+}

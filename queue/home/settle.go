@@ -505,6 +505,9 @@ func (l *Ledger) ackAtEnd(o *op, refusal code.Code, decisive bool) ItemResult {
 	if !decisive {
 		return ItemResult{Code: code.QuorumLost, Effect: code.EffectMaybe}
 	}
+	if refusal == code.UnknownGroup { // The state of a deleted group no longer tells whether the ack came first.
+		return ItemResult{Code: refusal, Effect: code.EffectMaybe}
+	}
 	switch done, err := l.reader.Finished(l.id, o.address); {
 	case err != nil:
 		return ItemResult{Code: code.QuorumLost, Effect: code.EffectMaybe}
