@@ -247,8 +247,14 @@ func (s *story) purgeDead() error {
 		return nil
 	}
 	s.note("%q dead purge %v", g.name, m)
-	_, err := change(s, api.PurgeDeadLetters,
+	answer, err := change(s, api.PurgeDeadLetters,
 		&pb.PurgeDeadLettersRequest{Queue: s.queue, Group: g.name, Addresses: []uint64{m.address}})
+	if err != nil {
+		return err
+	}
+	if answer.Purged != 1 {
+		return s.unlessGone(m, fmt.Errorf("%v is a dead letter of %q and is not purged", m, g.name))
+	}
 	g.end(m, asRemoved)
-	return err
+	return nil
 }

@@ -58,6 +58,8 @@ type entry struct {
 	stored    interval // the publish
 	received  map[*team][]interval
 	acked     map[*team]interval
+	// mayBeAcked says that an ack has met the deletion of its group, and that the fleet cannot tell which came first.
+	mayBeAcked bool
 }
 
 // interval holds the numbers of the beginning and the end of a call.

@@ -123,7 +123,7 @@ func (a *actor) conclude() (err error) {
 			if err != nil {
 				return err
 			}
-			if t.tally[ends]++; x.discarded || e.acked[t] != (interval{}) {
+			if t.tally[ends]++; x.discarded || e.mayBeAcked || e.acked[t] != (interval{}) {
 				unmatched = slices.DeleteFunc(unmatched, func(other *entry) bool { return other == e })
 			}
 		}

@@ -169,6 +169,8 @@ func (a *actor) ack(t *team, e *entry, receipt string) error {
 		}
 		a.r.log(at, "%q acks %s: %s", t.name, e.body, cmp.Or(result.Name, fmt.Sprint(err)))
 		switch c := code.Code(result.Code); {
+		case result.Effect == pb.Effect_EFFECT_MAYBE && c == code.UnknownGroup:
+			a.r.locked(func() { e.mayBeAcked = true })
 		case result.Effect == pb.Effect_EFFECT_MAYBE, err != nil && result.Effect != pb.Effect_EFFECT_NONE:
 			return false, fmt.Errorf("%w: ack: %v %v", errUndecided, result, err)
 		case c == 0:
