@@ -207,7 +207,7 @@ func (s groupService) awaitNewHome(ctx context.Context, moved *tierqv1.MoveGroup
 
 func (s groupService) move(ctx context.Context,
 	req *connect.Request[tierqv1.MoveGroupRequest]) (*connect.Response[tierqv1.MoveGroupResponse], error) {
-	each := route.Each(s.move, route.MergeGroup)
+	each := route.ChangeEach(s.move, route.MergeGroup)
 	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.MoveGroupResponse, error) {
 		g, err := s.backend.MoveGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), req.Msg.GetToHost())
 		return &tierqv1.MoveGroupResponse{Group: protoGroup(g)}, err

@@ -51,7 +51,9 @@ func (s groupService) deleteEverywhere(ctx context.Context, m *tierqv1.DeleteGro
 	var unknown atomic.Pointer[error]
 	resp, err := route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.DeleteGroupRequest,
 		_, _ int) (*tierqv1.DeleteGroupResponse, error) {
-		_, err := route.Call(ctx, s.DeleteGroup, one)
+		_, err := route.Retry(ctx, func() (*tierqv1.DeleteGroupResponse, error) {
+			return route.Call(ctx, s.DeleteGroup, one)
+		})
 		if err == nil {
 			deleted.Store(true)
 		} else if apierror.Of(err).Code == code.UnknownGroup {
@@ -75,7 +77,9 @@ func (s adminService) configureEverywhere(ctx context.Context, m *tierqv1.Config
 		if p == 0 {
 			return s.configureFirst(ctx, one)
 		}
-		g, err := groupService(s).follow(ctx, m.GetQueue(), uint32(p), name, false)
+		g, err := route.Retry(ctx, func() (*tierqv1.Group, error) {
+			return groupService(s).follow(ctx, m.GetQueue(), uint32(p), name, false)
+		})
 		return &tierqv1.ConfigureGroupResponse{Group: g}, err
 	}, route.MergeGroup)
 }

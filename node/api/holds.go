@@ -140,7 +140,7 @@ func (s holdService) liftInAll(ctx context.Context, m *tierqv1.LiftHoldsRequest,
 			return nil, route.OfPartition(0, err)
 		}
 	}
-	return route.Each(s.LiftHolds, func(parts []*tierqv1.LiftHoldsResponse) *tierqv1.LiftHoldsResponse {
+	return route.ChangeEach(s.LiftHolds, func(parts []*tierqv1.LiftHoldsResponse) *tierqv1.LiftHoldsResponse {
 		for _, part := range parts {
 			sum.Keys, sum.WholeGroup = sum.Keys+part.Keys, sum.WholeGroup || part.WholeGroup
 		}

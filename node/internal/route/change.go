@@ -12,35 +12,48 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// changePatience is how long ChangeEach repeats a call that a partition refuses for now. It outlasts an election.
+// changePatience is how long Retry repeats a call that a partition refuses for now. It outlasts an election.
 const changePatience = 3 * time.Second
 
-// ChangeEach is Each for a call that deletes messages or a group's progress. If it fails in one partition and may have
-// succeeded in another, the error says so, and has the effect maybe. Clients do not repeat every call after such an
-// error, so a partition that refuses only for now is asked again here.
+// Retry repeats one partition's part of a change while the partition refuses only for now. A change that fails in some
+// partitions has the effect maybe, and clients do not repeat a reset, purge, deletion or new policy after that.
+func Retry[Resp any](ctx context.Context, call func() (Resp, error)) (Resp, error) {
+	for until := time.Now().Add(changePatience); ; {
+		res, err := call()
+		if err == nil {
+			return res, nil
+		}
+		e := apierror.Of(err)
+		if e.Effect != code.EffectNone || e.Code.Info().Class != code.ClassTransient || time.Now().After(until) ||
+			ctxtime.Sleep(ctx, growPause) != nil {
+			return res, err
+		}
+	}
+}
+
+// ChangeEach is Each for a call that changes something. If it fails in one partition and may have succeeded in another,
+// the error says so, and has the effect maybe.
 func ChangeEach[Req, Resp any](h Handler[Req, Resp], merge func([]*Resp) *Resp) Spread[Req, Resp] {
 	return func(ctx context.Context, m *Req, n int) (*Resp, error) {
 		var changed atomic.Bool
-		until := time.Now().Add(changePatience)
 		out, err := Each(func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Resp], error) {
-			for {
-				res, err := h(ctx, req)
-				if err == nil || apierror.Of(err).Effect != code.EffectNone {
-					changed.Store(true)
-					return res, err
-				}
-				if apierror.Of(err).Code.Info().Class != code.ClassTransient || time.Now().After(until) ||
-					ctxtime.Sleep(ctx, growPause) != nil {
-					return nil, err
-				}
+			res, err := Retry(ctx, func() (*connect.Response[Resp], error) { return h(ctx, req) })
+			if err == nil || apierror.Of(err).Effect != code.EffectNone {
+				changed.Store(true)
 			}
+			return res, err
 		}, merge)(ctx, m, n)
-		if err == nil || !changed.Load() {
-			return out, err
+		if err != nil && changed.Load() {
+			return nil, partly(err)
 		}
-		partly := *apierror.Of(err)
-		partly.Effect = code.EffectMaybe
-		partly.Text = apierror.Sentence(&partly) + "; other partitions may have made the change"
-		return nil, &partly
+		return out, err
 	}
+}
+
+// partly turns one partition's error into that of a change which other partitions may have made.
+func partly(err error) error {
+	e := *apierror.Of(err)
+	e.Effect = code.EffectMaybe
+	e.Text = apierror.Sentence(&e) + "; other partitions may have made the change"
+	return &e
 }

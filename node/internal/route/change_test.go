@@ -37,3 +37,17 @@ func TestAChangeInSomePartitionsIsNotCalledNone(t *testing.T) {
 		}
 	})
 }
+
+func TestAGroupsChangeBeyondPartitionZeroIsNotCalledNone(t *testing.T) {
+	r := &Router{Shards: func(context.Context, string) ([]uint64, int, error) { return []uint64{7, 8, 9}, 3, nil }}
+	for refusing, want := range []code.Effect{code.EffectNone, code.EffectMaybe, code.EffectMaybe} {
+		_, err := Everywhere(t.Context(), r, "q", &tierqv1.PauseGroupRequest{},
+			func(_ *tierqv1.PauseGroupRequest, p, _ int) (*tierqv1.PauseGroupResponse, error) {
+				if p == refusing {
+					return nil, &code.Error{Code: code.NoLeader, Effect: code.EffectNone}
+				}
+				return &tierqv1.PauseGroupResponse{}, nil
+			}, MergeGroup)
+		require.Equal(t, []any{code.NoLeader, want}, []any{code.Of(err).Code, code.Of(err).Effect}, refusing)
+	}
+}

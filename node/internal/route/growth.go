@@ -15,14 +15,21 @@ import (
 // Everywhere makes a call about a group in every partition, also in those that are not open yet: first in partition 0,
 // which decides, and then in the others side by side. If the queue begins to grow meanwhile, the call goes on with the
 // new partitions, so a later opening sees the group as the call has left it. The answers of the open partitions are
-// merged. The error is that of the first partition that has one; the call must be safe to repeat.
+// merged. The error is that of the first partition that has one, and has the effect maybe once partition 0 has
+// succeeded. The call must be safe to repeat.
 func Everywhere[Req, Resp any](ctx context.Context, r *Router, queueName string, m *Req,
 	call func(one *Req, p, open int) (*Resp, error), merge func([]*Resp) *Resp) (*connect.Response[Resp], error) {
 	done, absent := map[uint64]*Resp{}, map[uint64]bool{}
+	failed := func(err error) error {
+		if len(done) > 0 {
+			return partly(err)
+		}
+		return err
+	}
 	for {
 		shards, open, err := r.Shards(ctx, queueName)
 		if err != nil {
-			return nil, err
+			return nil, failed(err)
 		}
 		var todo []int
 		for p, shard := range shards {
@@ -61,11 +68,11 @@ func Everywhere[Req, Resp any](ctx context.Context, r *Router, queueName string,
 			case p >= open && comes(errs[i]):
 				waits = errs[i]
 			default:
-				return nil, errs[i]
+				return nil, failed(errs[i])
 			}
 		}
 		if waits != nil && ctxtime.Sleep(ctx, growPause) != nil {
-			return nil, waits
+			return nil, failed(waits)
 		}
 	}
 }
