@@ -97,6 +97,13 @@ func TestAStalledHostIsNoLeaderAndNoHome(t *testing.T) {
 	assert.Equal(t, []string{"fail: The disk of host 1 is stalled +leader +hosts +home-alive"}, folded(e))
 }
 
+func TestARestoredGroupWithoutAHomeIsNoFailure(t *testing.T) {
+	e := examineAll(judged(func(map[uint64]*tierqv1.Host) {}))
+	e.Queue("", queueOf("q", on(1, 2, 3)), []*tierqv1.Group{{Name: "g"}})
+	assert.Equal(t, []string{"warn: Group q/g waits for a home"}, folded(e))
+	assert.NotContains(t, strings.Join(rows(e), "\n"), "host 0")
+}
+
 func TestAMissingComparisonFollowsFromACut(t *testing.T) {
 	e := examineAll(judged(func(h map[uint64]*tierqv1.Host) { cutApart(h[1], h[2], 3) }))
 	e.Digests(Partition{Queue: "q"}, []*tierqv1.ReplicaDigest{

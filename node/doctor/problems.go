@@ -76,6 +76,7 @@ const (
 	singleServer
 	homeSilent
 	homeStalled
+	homePending
 	nextLossBelowQuorum
 	nextLossStops
 	nextLossReadOnly
@@ -583,6 +584,13 @@ var problems = [problemCount]description{
 		remedy: "Another host takes over within seconds if the partition has a leader. If none does, see `tierq " +
 			"leader get QUEUE` and RB-4 of the runbook.",
 	},
+	homePending: {
+		check: "home-alive", result: Warn,
+		one:  "group {it} waits for a home",
+		many: "{n} groups wait for a home",
+		remedy: "After a restore, the partition's leader chooses a home within seconds. If it does not, see `tierq " +
+			"leader get QUEUE` and RB-4 of the runbook.",
+	},
 	nextLossBelowQuorum: {
 		check: "next-loss", result: Warn,
 		one:  "partition {it} has too few voters left",
@@ -616,8 +624,8 @@ var problems = [problemCount]description{
 		check: "tenant-bytes", result: Warn, level: Urgent,
 		one:  "tenant {it} has used up its storage",
 		many: "{n} tenants have used up their storage",
-		remedy: "Publishes are refused. Consume or purge messages, or raise the quota with `tierq tenant " +
-			"configure TENANT FLAGS`; see RB-15 of the runbook.",
+		remedy: "Publishes are refused. Consume or purge messages if any are left, or raise the quota with `tierq " +
+			"tenant configure TENANT FLAGS`; see RB-15 of the runbook.",
 	},
 	quotaScarce: {
 		check: "tenant-quotas", result: Warn,

@@ -168,10 +168,16 @@ func (e *Examination) group(s subject, g *tierqv1.Group, p *tierqv1.Partition) {
 
 // home checks the subject's host as a group's home.
 func (e *Examination) home(s subject, p *tierqv1.Partition) {
+	if s.host == 0 {
+		if f := e.find(homePending, s); f != nil {
+			f.say("it has no home yet: the leader chooses one within seconds")
+		}
+		return
+	}
 	holds := slices.ContainsFunc(p.GetReplicas(), func(r *tierqv1.Replica) bool {
 		return r.Host == s.host && isFull(r)
 	})
-	if f := e.unless(s.host != 0 && holds, homeMisplaced, s); f != nil {
+	if f := e.unless(holds, homeMisplaced, s); f != nil {
 		f.say("host %d is home and holds no full replica", s.host)
 		for _, r := range p.GetReplicas() { // The remedy names the host to move to.
 			if isFull(r) && (e.alive[r.Host] || f.names.host == s.host) {

@@ -123,6 +123,7 @@ func adviseOnRareFindings(a *advising) {
 		stagedLook{"inFlightOverLimit: group consumers", func(r *examined) { r.g.InFlight, r.g.Unfinished = 1e6, 1e6 }},
 		stagedLook{"leaderUnconfirmed: doctor", func(r *examined) { r.p.Stale = true }},
 		stagedLook{"quorumUnknown: leader get", func(r *examined) { r.p.QuorumState = 99 }},
+		stagedLook{"homePending: leader get", func(r *examined) { r.g.HomeHost = 0 }},
 		stagedLook{"homeSilent: leader get", func(r *examined) {
 			r.status.Hosts[0].Alive, r.status.Hosts[0].Health = false, tierqv1.HealthGone
 		}},
