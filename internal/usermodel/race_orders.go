@@ -3,6 +3,7 @@ package usermodel
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -24,6 +25,8 @@ var orders = []order{
 	{name: "remove", prepare: nearDue((*actor).remove)},
 	{name: "pause of a group", prepare: anyTime((*actor).pauseGroup)},
 	{name: "pause of the queue", prepare: anyTime((*actor).pauseQueue)},
+	{name: "pause of a schedule", prepare: (*actor).prepareSchedule},
+	{name: "burial", prepare: anyTime((*actor).bury)},
 	{name: "purge", prepare: anyTime((*actor).purge)},
 	{name: "reset", prepare: anyTime((*actor).reset), fencesHomes: true},
 	{name: "deletion of a group", prepare: anyTime((*actor).deleteGroup), fencesHomes: true},
@@ -205,6 +208,38 @@ func (a *actor) confirmed(err error) error {
 	}
 	a.answered(true)
 	return a.probe()
+}
+
+// bury makes dead letters of a group's waiting messages, and removes them when the consumers have had their chance.
+func (a *actor) bury() error {
+	t := pick(a.random, a.r.teams...)
+	var stored, buried []*entry
+	a.r.locked(func() {
+		stored = slices.DeleteFunc(slices.Clone(a.r.entries), func(e *entry) bool { return e.address == 0 })
+	})
+	for _, e := range stored[max(len(stored)-targets, 0):] {
+		answer, _, err := timed(a, api.ActOnMessages, &pb.ActOnMessagesRequest{Queue: a.r.queue, Group: t.name,
+			Partition: &e.partition, Addresses: []uint64{e.address}, Act: pb.Act_ACT_BURY})
+		if err != nil {
+			return err
+		}
+		if a.answered(answer.Changed > 0); answer.Changed > 0 {
+			buried = append(buried, e)
+		}
+	}
+	a.expect(func(of *team, e *entry, x *expectation) {
+		if of == t && slices.Contains(buried, e) {
+			x.unseen("it is buried")
+		}
+	})
+	if err := a.probe(); err != nil {
+		return err
+	}
+	answer, _, err := timed(a, api.PurgeDeadLetters, &pb.PurgeDeadLettersRequest{Queue: a.r.queue, Group: t.name})
+	if err == nil && answer.Purged != uint64(len(buried)) {
+		return fmt.Errorf("not binding: %v are buried in %q, and %d letters are purged", buried, t.name, answer.Purged)
+	}
+	return err
 }
 
 func (a *actor) purge() error {

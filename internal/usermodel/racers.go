@@ -88,6 +88,8 @@ func RaceEpisode(ctx context.Context, fleet Lagging, seed uint64) (RaceCounts, e
 		fleet.Lag(random)
 		each(func(r *racer) error { return r.run(orders[r.plan[round]]) })
 	}
+	fleet.Lag(random)
+	each((*racer).deleteQueue)
 
 	var counts RaceCounts
 	var faults []error
