@@ -47,7 +47,8 @@ func TestAConfirmedCommandBindsALaggingHome(t *testing.T) {
 		}
 		c := f.clientOf(testTenant)
 		for name, command := range commands {
-			for i, trouble := range []faultnet.Rule{{Delay: 300 * time.Millisecond, Only: faultnet.Entries}, {Cut: true}} {
+			troubles := []faultnet.Rule{{Delay: 300 * time.Millisecond, Only: faultnet.Entries}, {Cut: true}}
+			for i, trouble := range troubles {
 				f.awaitHealthy()
 				leader, home, group := f.awaitLeader(nil), f.follower(), fmt.Sprint(name, i)
 				_, err := c.ResumeQueue(f.ctx, "q")
@@ -113,7 +114,8 @@ var lateChangeKinds = []lateChange{
 		return c.CancelDelayed(ctx, &pb.CancelDelayedRequest{Queue: "q", Address: address}) == nil
 	},
 	func(ctx context.Context, c *client.Client, address uint64) bool {
-		_, err := c.RescheduleDelayed(ctx, &pb.RescheduleDelayedRequest{Queue: "q", Address: address, DelayMs: queue.Day})
+		_, err := c.RescheduleDelayed(ctx,
+			&pb.RescheduleDelayedRequest{Queue: "q", Address: address, DelayMs: queue.Day})
 		return err == nil
 	},
 	func(ctx context.Context, c *client.Client, address uint64) bool {

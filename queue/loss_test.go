@@ -51,7 +51,8 @@ func newMixedShard(t *testing.T, o queue.QueueOptions) *mixedShard {
 					in[g].Unfinished = 1
 				case 1:
 					in[g].Dead = 1
-					deaths[g].Entries = append(deaths[g].Entries, queue.ExpireEntry{Kind: queue.ExpireDead, Address: address})
+					deaths[g].Entries = append(deaths[g].Entries,
+						queue.ExpireEntry{Kind: queue.ExpireDead, Address: address})
 				default:
 					acks[g].Ranges = append(acks[g].Ranges, queue.AddressRange{First: address, Last: address})
 				}
@@ -72,7 +73,8 @@ func newMixedShard(t *testing.T, o queue.QueueOptions) *mixedShard {
 		put(s.Machine, at, list...)
 		for g, id := range groups {
 			require.Equal(t, code.OK, s.Do(&queue.Ack{Stamp: at, Group: id, Epoch: 1, Ranges: acks[g].Ranges}).Code)
-			require.Equal(t, code.OK, s.Do(&queue.Expire{Stamp: at, Group: id, Epoch: 1, Entries: deaths[g].Entries}).Code)
+			require.Equal(t, code.OK, s.Do(&queue.Expire{Stamp: at, Group: id, Epoch: 1,
+				Entries: deaths[g].Entries}).Code)
 		}
 	}
 	settle(t, s.Machine, mixedEnd)

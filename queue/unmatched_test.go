@@ -131,7 +131,8 @@ func TestUnmatchedMessagesGiveWayToALimit(t *testing.T) {
 			m := shardAt(t, level, queue.QueueOptions{MaxMessages: 10, Overflow: overflow})
 			g := subscribe(t, m, t0, ofType("a"))
 			publish := func(letters string) {
-				r := m.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{{Atomic: true, Messages: typed(letters)}}})
+				r := m.Do(&queue.Enqueue{Stamp: t0,
+					Publishes: []queue.Publish{{Atomic: true, Messages: typed(letters)}}})
 				require.Equal(t, code.OK, r.Publishes[0].Code)
 			}
 			publish("aaaaa")
@@ -166,7 +167,8 @@ func TestSkippedMessagesBecomeUnmatchedOnes(t *testing.T) {
 
 func TestOnlyStoredMessagesEvict(t *testing.T) {
 	atKeepLevels(t, func(t *testing.T, level uint32) {
-		for overflow, whole := range map[queue.Overflow]bool{queue.OverflowReject: false, queue.OverflowDropOldest: true} {
+		policies := map[queue.Overflow]bool{queue.OverflowReject: false, queue.OverflowDropOldest: true}
+		for overflow, whole := range policies {
 			m := shardAt(t, level, queue.QueueOptions{MaxMessages: 21, Overflow: overflow})
 			subscribe(t, m, t0, ofType("a"))
 			put(m, t0, typed(strings.Repeat("b", 21))...)

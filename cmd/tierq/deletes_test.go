@@ -65,7 +65,8 @@ func (o operator) fill(queue, flags string) {
 	o.script("send "+queue+" --lines --header type=b", "1\n2\n")
 	o.script("send "+queue+" --lines --header type=a", "3\n4\n")
 	o.script("receive " + queue + " --group g --ack")
-	receipt := regexp.MustCompile(`"receipt":"([^"]+)"`).FindStringSubmatch(o.script("receive " + queue + " --group g --json"))
+	receipt := regexp.MustCompile(`"receipt":"([^"]+)"`).
+		FindStringSubmatch(o.script("receive " + queue + " --group g --json"))
 	o.script("settle reject " + queue + " --group g " + receipt[1])
 	o.script("send "+queue+" --lines --header type=a", "5\n6\n7\n")
 	require.Eventually(o.t, func() bool {
@@ -96,7 +97,8 @@ func testADeleteSaysHowMany(t *testing.T) {
 	o.isNotAsked("queue delete b")
 
 	o.script("send c later --delay 1h --key customer-1")
-	listed := regexp.MustCompile(`"address":(\d+).*"partition":(\d)`).FindStringSubmatch(o.script("delayed list c --json"))
+	listed := regexp.MustCompile(`"address":(\d+).*"partition":(\d)`).
+		FindStringSubmatch(o.script("delayed list c --json"))
 	cancel := "delayed cancel c " + listed[1] + " --partition " + listed[2]
 	require.Contains(t, o.script(cancel+" --dry-run --json"), `"loss":{"unfinished":1,`)
 	o.script(cancel)

@@ -352,7 +352,8 @@ func testRestoreBesideLiveQueues(t *testing.T) {
 		f, dir := f.in(t), t.TempDir()
 		f.ok("tenant put acme --max-queues 3")
 		for _, line := range []string{
-			"queue create acme/log --mode log", "group create acme/log g", "send acme/log one", "receive acme/log g --ack",
+			"queue create acme/log --mode log", "group create acme/log g", "send acme/log one",
+			"receive acme/log g --ack",
 			"queue create acme/filtered", "group create acme/filtered g --filter t=a", "send acme/filtered unmatched",
 			"queue create acme/plain", "send acme/plain one", "snapshot save --all --tenant acme " + dir,
 		} {

@@ -233,7 +233,8 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 		t.queues[q.Name] = q
 	}
 	if t.doc.Owner != nil { // A label says whether a queue has left the file.
-		if err := parallel.Do(len(list), func(i int) error { return completeLabels(ctx, t.client, list[i]) }); err != nil {
+		complete := func(i int) error { return completeLabels(ctx, t.client, list[i]) }
+		if err := parallel.Do(len(list), complete); err != nil {
 			return err
 		}
 	}

@@ -92,8 +92,8 @@ func (t *tenantPlanner) previewGroup(c *Change, q *queueSpec, s groupStep) {
 	g := &tierqv1.GroupPreview{Name: s.spec.Name}
 	g.PerKeyLimits = LimitsKeys(s.want.Limits) && !LimitsKeys(s.have.GetConfig().GetLimits())
 	if g.PerKeyLimits && valueOf(q.Partitions) > partitionsOf(have) {
-		c.effects().Warnings = []string{"the queue gets more partitions too, so the per-key limits apply separately to " +
-			"the messages and schedules that it has now, and to later messages of the same key"}
+		c.effects().Warnings = []string{"the queue gets more partitions too, so the per-key limits apply separately " +
+			"to the messages and schedules that it has now, and to later messages of the same key"}
 	}
 	g.PerKeyLimits = g.PerKeyLimits && len(have.Partitions) > 1
 	if s.have != nil {

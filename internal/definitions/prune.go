@@ -54,8 +54,8 @@ func (t *tenantPlanner) covers(q *queueSpec) bool { return len(t.otherOwners(t.q
 func (t *tenantPlanner) pruneGroups(q *queueSpec) {
 	if !t.covers(q) {
 		if t.fleet.Prune {
-			t.Notes = append(t.Notes, fmt.Sprintf("line %d: --prune leaves the groups and schedules of queue %s, which "+
-				"the file of owner %s names too", t.text.Line(q.key), q.Name, t.otherOwners(t.queues[q.Name])[0]))
+			t.Notes = append(t.Notes, fmt.Sprintf("line %d: --prune leaves the groups and schedules of queue %s, "+
+				"which the file of owner %s names too", t.text.Line(q.key), q.Name, t.otherOwners(t.queues[q.Name])[0]))
 		}
 		return
 	}

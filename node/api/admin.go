@@ -321,7 +321,7 @@ func (s adminService) ExplainGroup(ctx context.Context, req *connect.Request[tie
 	return route.All(ctx, s.router, m, s.explainAll, func() (*tierqv1.ExplainGroupResponse, error) {
 		e, err := s.backend.Explain(ctx, Explain{Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Address: a, Key: m.GetKey()})
 		var ends *tierqv1.GroupEnds
-		if a == 0 && len(m.GetKey()) == 0 { // A key or an address is explained by one partition, not by the whole group.
+		if a == 0 && len(m.GetKey()) == 0 { // One partition alone explains a key or an address.
 			ends = route.ProtoEnds(&e.Group.Counters)
 		}
 		return &tierqv1.ExplainGroupResponse{

@@ -239,7 +239,8 @@ func previewOfCall(request any) *tierqv1.PreviewRequest {
 	case *tierqv1.DeleteQueueRequest:
 		out.Queue, out.Change = m.Name, &tierqv1.PreviewRequest_DeleteQueue{DeleteQueue: true}
 	case *tierqv1.PurgeQueueRequest:
-		out.Queue, out.Partition, out.Change = m.Queue, m.Partition, &tierqv1.PreviewRequest_PurgeTo{PurgeTo: m.ToAddress}
+		out.Queue, out.Partition, out.Change = m.Queue, m.Partition,
+			&tierqv1.PreviewRequest_PurgeTo{PurgeTo: m.ToAddress}
 		if m.All {
 			out.Change = &tierqv1.PreviewRequest_PurgeAll{PurgeAll: true}
 		}

@@ -241,6 +241,7 @@ func (j *job) abortAddition(ctx context.Context, to liveTarget) (bool, error) {
 	if err := to.DeleteQueue(ctx, temporary.Name); err != nil {
 		return false, err
 	}
-	j.notef("warning: %s keeps the saved messages that were already added, and another restore adds them again", j.label)
+	j.notef("warning: %s keeps the saved messages that were already added, and another restore adds them again",
+		j.label)
 	return true, nil
 }

@@ -119,6 +119,7 @@ func (a *addition) noteOptions(what string, live, saved proto.Message) {
 		}
 	}
 	if len(differing) > 0 {
-		a.job.warnNow("%s keeps its options, which differ from the saved ones in %s", what, strings.Join(differing, ", "))
+		a.job.warnNow("%s keeps its options, which differ from the saved ones in %s", what,
+			strings.Join(differing, ", "))
 	}
 }

@@ -182,7 +182,8 @@ func (j *job) partition(c *chunks) error {
 	if j.q.Partitions[c.partition].Unborn {
 		return nil
 	}
-	st, err := j.to.RestoreStatus(c.ctx, &tierqv1.RestoreStatusRequest{Restore: c.restore, Partition: uint32(c.partition)})
+	st, err := j.to.RestoreStatus(c.ctx,
+		&tierqv1.RestoreStatusRequest{Restore: c.restore, Partition: uint32(c.partition)})
 	if err != nil {
 		return err
 	}

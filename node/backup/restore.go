@@ -284,7 +284,8 @@ func (c *chunks) take(key, value []byte) error {
 
 func (c *chunks) flush(last bool) error {
 	if c.number >= c.next {
-		req := &tierqv1.ImportChunkRequest{Restore: c.restore, Partition: uint32(c.partition), Chunk: c.number, Pairs: c.pairs}
+		req := &tierqv1.ImportChunkRequest{Restore: c.restore, Partition: uint32(c.partition), Chunk: c.number,
+			Pairs: c.pairs}
 		if last {
 			req.Meta, req.Keys, req.Bytes = c.meta, c.keys, c.bytes
 		}

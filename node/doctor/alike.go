@@ -38,7 +38,8 @@ func AppendTraits(b []byte, q *tierqv1.Queue, groups []*tierqv1.Group) []byte {
 	for _, g := range groups {
 		b = append(binary.AppendUvarint(b, uint64(len(g.Partitions))), bits(
 			g.Name == defaultGroup, hasSettled(g), g.Unfinished > 0, g.Unfinished >= unreadBacklog, g.Dead > 0,
-			g.GetConfig().GetPaused(), g.Retrying > g.Unfinished, g.GetAccount().GetLookAheadFull()), bits(g.LostLately))
+			g.GetConfig().GetPaused(), g.Retrying > g.Unfinished, g.GetAccount().GetLookAheadFull()),
+			bits(g.LostLately))
 	}
 	return b
 }

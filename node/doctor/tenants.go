@@ -16,7 +16,8 @@ func (e *Examination) Tenants(ts []*tierqv1.Tenant) {
 			if f := e.unless(used < t.MaxBytes, tenantFull, ofTenant(t.Name)); f != nil {
 				f.names.flags = fmt.Sprint("--max-bytes ", 2*used)
 				f.say("its queues store %d bytes of %d, so publishes are refused: %s, or raise the quota with %s",
-					used, t.MaxBytes, advice.FreeQuota(t.StoredBytes, used), advice.RaiseQuota(t.Name, "max-bytes", used, 0))
+					used, t.MaxBytes, advice.FreeQuota(t.StoredBytes, used),
+					advice.RaiseQuota(t.Name, "max-bytes", used, 0))
 			}
 		}
 		e.quota(t.Name, "partitions", t.Partitions)

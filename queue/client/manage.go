@@ -80,7 +80,8 @@ func (c *Client) Growths(ctx context.Context, queue string) ([]*tierqv1.Growth, 
 }
 
 func (c *Client) growQueue(ctx context.Context, req *tierqv1.GrowQueueRequest) (*tierqv1.GrowQueueResponse, error) {
-	return call(ctx, c, writeTo(c.leaderOf(req.Queue, nil), true), func(a *apis) method[tierqv1.GrowQueueRequest, tierqv1.GrowQueueResponse] { return a.admin().GrowQueue }, req)
+	stub := func(a *apis) method[tierqv1.GrowQueueRequest, tierqv1.GrowQueueResponse] { return a.admin().GrowQueue }
+	return call(ctx, c, writeTo(c.leaderOf(req.Queue, nil), true), stub, req)
 }
 
 // PauseQueue stops deliveries of all groups of a queue; publishing, acks and leases go on.

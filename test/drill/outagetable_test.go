@@ -57,7 +57,8 @@ func readOutageTable(t *testing.T) (stories []*outageStory) {
 // withoutAFleet are the commands that call no running host.
 var withoutAFleet = []string{
 	"completion", "config check", "dev", "errors", "serve", "shard recover", "snapshot describe", "snapshot list",
-	"init", "init add", "init renew", "snapshot prune", "snapshot verify", "token generate", "version", "wal", "witness",
+	"init", "init add", "init renew", "snapshot prune", "snapshot verify", "token generate", "version", "wal",
+	"witness",
 }
 
 // TestOutageTableIsComplete: each command, procedure, route of plain HTTP and action of SQS has a row.

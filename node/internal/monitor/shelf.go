@@ -61,7 +61,8 @@ func newShelvedPart(r *surveyv1.Replica, at time.Time) shelvedPart {
 			unfinished = r.Stored.Groups[i].Unfinished
 		}
 		// Without an oldest message, a delayed one may come due.
-		p.doubtful = p.doubtful || live.LostLately || live.OldestAgeMs == nil || unfinished > 0 && *live.OldestAgeMs == 0
+		p.doubtful = p.doubtful || live.LostLately || live.OldestAgeMs == nil ||
+			unfinished > 0 && *live.OldestAgeMs == 0
 		r.Live[i] = &surveyv1.Live{OldestAgeMs: live.OldestAgeMs, Account: live.Account, LostLately: live.LostLately}
 	}
 	var err error

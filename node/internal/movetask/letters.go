@@ -105,7 +105,8 @@ func (m movedLetters) filter() *tierqv1.Filter {
 		return &tierqv1.FilterTerm{Header: header, Values: values}
 	}
 	terms := []*tierqv1.FilterTerm{
-		is(outbox.HeaderQueue, cmp.Or(m.Former.Queue, m.source)), is(outbox.HeaderGroup, cmp.Or(m.Former.Group, m.Group)),
+		is(outbox.HeaderQueue, cmp.Or(m.Former.Queue, m.source)),
+		is(outbox.HeaderGroup, cmp.Or(m.Former.Group, m.Group)),
 	}
 	if m.OnePartition != 0 {
 		terms = append(terms, is(outbox.HeaderPartition, fmt.Sprint(m.OnePartition-1)))

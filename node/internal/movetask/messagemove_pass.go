@@ -11,7 +11,7 @@ import (
 const (
 	// maxWaitingKeys bounds the keys that a pass leaves out in a partition. The rest of the partition then waits too.
 	maxWaitingKeys = 1 << 16
-	// maxReasons bounds how often the reason changes among the dead letters of a batch, because each change costs a call.
+	// maxReasons bounds how often the reason changes among the dead letters of a batch. Each change costs a call.
 	maxReasons = 32
 )
 

@@ -106,7 +106,8 @@ func (g groupPart) remove(ctx context.Context, addresses []uint64) error {
 func (g groupPart) groups(ctx context.Context) ([]*tierqv1.Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	out, err := route.Call(ctx, g.Groups.ListGroups, &tierqv1.ListGroupsRequest{Queue: g.queue, Partition: &g.partition})
+	out, err := route.Call(ctx, g.Groups.ListGroups,
+		&tierqv1.ListGroupsRequest{Queue: g.queue, Partition: &g.partition})
 	return out.GetGroups(), err
 }
 

@@ -89,8 +89,8 @@ func (s service) selectLetters(ctx context.Context, name, group string, role api
 		dead = sel.group[0].GetConfig().GetDeadLetterQueue()
 	}
 	if dead == "" && sel.ofFormer() {
-		return sel, code.New(code.InvalidArgument, "letters.dead_letter_queue: name the queue that has the dead letters "+
-			"of the former group")
+		return sel, code.New(code.InvalidArgument, "letters.dead_letter_queue: name the queue that has the dead "+
+			"letters of the former group")
 	}
 	if dead == "" {
 		return sel, nil

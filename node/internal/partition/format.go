@@ -17,7 +17,8 @@ import (
 
 // raiseLevel brings the shard to the newest format level that its hosts can apply: this version's, or a release's.
 func (p *Partition) raiseLevel(ctx context.Context) error {
-	for _, level := range [...]uint32{queue.MaxFormatLevel(), queue.LevelKeep, queue.LevelCollect, queue.LevelDispatch} {
+	levels := [...]uint32{queue.MaxFormatLevel(), queue.LevelKeep, queue.LevelCollect, queue.LevelDispatch}
+	for _, level := range levels {
 		if p.reader.Meta().FormatLevel >= level {
 			break
 		}

@@ -40,7 +40,8 @@ func sumEnds[Part interface{ GetEnds() *tierqv1.GroupEnds }](parts []Part) *tier
 // IdleText explains a group that has no unfinished message. It calls the messages finished only if none has ended
 // unprocessed.
 func IdleText(e *tierqv1.GroupEnds) string {
-	counts := fmt.Sprintf("%d acked, %d dead, %d moved to a dead-letter queue", e.Acked, e.Dead-e.DeadMoved, e.DeadMoved)
+	counts := fmt.Sprintf("%d acked, %d dead, %d moved to a dead-letter queue", e.Acked, e.Dead-e.DeadMoved,
+		e.DeadMoved)
 	if e.Skipped > 0 {
 		counts += fmt.Sprintf(", %d skipped", e.Skipped)
 	}

@@ -69,7 +69,8 @@ func groupCreate(a *cli.App) *cobra.Command {
 			case dryRun:
 				return tryFilter(cmd.Context(), a, args[0], cfg.Filter, req)
 			case req != nil:
-				if preview, err = consent.AskBefore(cmd.Context(), a, req, definitions.FirstGroupSkips, ""); err != nil {
+				preview, err = consent.AskBefore(cmd.Context(), a, req, definitions.FirstGroupSkips, "")
+				if err != nil {
 					return err
 				}
 			}

@@ -181,7 +181,8 @@ func (r *moveRun) noteLeftBehind(ctx context.Context, c *client.Client) {
 		if res.GetMatched() > 0 {
 			dead, former := res.GetDeadLetterQueue(), catalog.FormerOwner{Queue: r.queue, Group: group}
 			r.app.Note(fmt.Sprintf("the group has dead letters in the dead-letter queue %s, which stay there: %s "+
-				"delivers them to the target", dead, formerRedriveAdvice(to, cmp.Or(r.spec.ToGroup, group), dead, former)))
+				"delivers them to the target", dead,
+				formerRedriveAdvice(to, cmp.Or(r.spec.ToGroup, group), dead, former)))
 		}
 	}
 }

@@ -139,7 +139,8 @@ func configureQueue(ctx context.Context, a *cli.App, name string, options *optio
 	}
 	var preview *tierqv1.PreviewResponse
 	if definitions.KeepsLess(q.Options, want) {
-		preview, err = consent.AskBefore(ctx, a, req, "the new options delete %s", "the new options can delete messages")
+		preview, err = consent.AskBefore(ctx, a, req, "the new options delete %s",
+			"the new options can delete messages")
 		if err != nil {
 			return err
 		}
