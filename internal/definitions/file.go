@@ -98,13 +98,15 @@ func (f *File) refuse(key, format string, args ...any) {
 // Parse reads a file. Its error is Problems, which include whatever is ambiguous.
 func Parse(raw []byte) (*File, error) {
 	f := &File{}
+	// Whatever reads raw comes before Decode, so that the text is not kept in memory beside its tree.
 	f.noteSplitClauses(raw)
+	variable := variableBeyondOwner(raw)
 	if f.text = Format.Decode(joinSurrogates(raw), &f.doc); len(f.text.Findings) > 0 {
 		return nil, f.problems()
 	}
 	f.text.KeepOnlyLines()
 	f.checkSize()
-	f.checkOwner(raw)
+	f.checkOwner(variable)
 	names := map[string]string{}
 	for i := range f.doc.Tenants {
 		t := &f.doc.Tenants[i]

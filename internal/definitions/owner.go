@@ -24,24 +24,31 @@ var (
 	nameVariable = regexp.MustCompile(`(?m)^[^#\n]*?\bname"?: *["']?[\w.-]*\$\{(\w+)`)
 )
 
+// variableBeyondOwner returns a variable that a name in the file has and its owner lacks, or "".
+func variableBeyondOwner(raw []byte) string {
+	line := string(ownerLine.Find(raw))
+	if line == "" {
+		return ""
+	}
+	for _, m := range nameVariable.FindAllSubmatch(raw, -1) {
+		if !strings.Contains(line, "${"+string(m[1])) {
+			return string(m[1])
+		}
+	}
+	return ""
+}
+
 // checkOwner also refuses an owner that stays the same while a variable gives the queues other names, as for several
 // stages. Each stage would take the queues of the others for its former ones.
-func (f *File) checkOwner(raw []byte) {
-	if f.doc.Owner == nil {
-		return
-	}
-	if !queue.ValidName(*f.doc.Owner) {
+func (f *File) checkOwner(variable string) {
+	switch {
+	case f.doc.Owner == nil:
+	case !queue.ValidName(*f.doc.Owner):
 		f.refuse("owner", "%.100q: names are 1 to %d of A-Z a-z 0-9 . _ - and begin with no dot", *f.doc.Owner,
 			queue.MaxNameBytes)
-		return
-	}
-	line := string(ownerLine.Find(raw))
-	for _, m := range nameVariable.FindAllSubmatch(raw, -1) {
-		if line != "" && !strings.Contains(line, "${"+string(m[1])) {
-			f.refuse("owner", "a name in the file has the variable %s: put it into the owner too, so that --prune "+
-				"keeps the queues of its other values", m[1])
-			return
-		}
+	case variable != "":
+		f.refuse("owner", "a name in the file has the variable %s: put it into the owner too, so that --prune "+
+			"keeps the queues of its other values", variable)
 	}
 }
 
