@@ -150,7 +150,7 @@ func (w *world) begin(full, witnesses uint64, domains []string) {
 	for i := range full + witnesses {
 		w.register(i < full, domains[i])
 	}
-	w.mustApply(&catalog.RaiseLevel{Level: catalog.LevelKeep})
+	w.mustApply(&catalog.RaiseLevel{Level: catalog.LevelMessageMoves})
 	w.bear(catalog.ShardID)
 }
 
