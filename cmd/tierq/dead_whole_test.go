@@ -189,7 +189,7 @@ func testNoLetterPassesAParkedOneOfItsKey(t *testing.T) {
 	p.typed("send q --lines --key k", strings.Join(numberedBodies(20), "\n")+"\n")
 	p.do("send q free --key other")
 	p.do("message bury q --group w --all")
-	p.prints(`^REDRIVEN +SKIPPED\n1 +20\ntierq: 20 dead letters are parked, .* QUEUE_FULL, .*group explain q w.*\n$`,
+	p.prints(`^REDRIVEN +SKIPPED\n1 +20\ntierq: 20 dead letters are parked, .* QUEUE_FULL, .*doctor q.*\n$`,
 		"dead redrive q --group w --all --timeout 1m")
 	require.Equal(t, []string{"free"}, p.take("q", "w", 1, ""))
 }

@@ -263,9 +263,8 @@ func adviseOnMoves(a *advising) {
 
 	a.do("tierq message bury $Q 1 --group new")
 	a.until("tierq dead list $Q --group new", "exporting")
-	a.until("tierq group explain $Q new", "dead-letters-parked")
-	skipped := a.do("tierq dead redrive $Q 1 --group new")
-	require.Contains(a.t, a.looks(skipped, "noteParked: group explain"), "QUEUE_FULL")
+	skipped := a.until("tierq dead redrive $Q 1 --group new", "are parked")
+	require.Regexp(a.t, "dead letters have waited .* for queue orders-dead", a.looks(skipped, "noteParked: doctor"))
 }
 
 func adviseOnQuotas(a *advising) {

@@ -108,8 +108,7 @@ func noteParked(ctx context.Context, a *cli.App, c *client.Client, name, group s
 		if p := g.GetParked(); p != nil && g.GetName() == cmp.Or(group, queue.DefaultGroup) {
 			a.Note(fmt.Sprintf("%d dead letters are parked, because the dead-letter queue %s refuses them with %s, "+
 				"and a redrive skips those that are on their way there: follow the advice of %s, and redrive again",
-				g.GetExports(), p.GetDeadLetterQueue(), p.GetName(),
-				advice.Command("tierq group explain %s %s", name, g.GetName())))
+				g.GetExports(), p.GetDeadLetterQueue(), p.GetName(), advice.Command("tierq doctor %s", name)))
 		}
 	}
 }
