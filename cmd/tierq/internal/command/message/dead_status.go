@@ -79,20 +79,26 @@ func deadCancel(a *cli.App) *cobra.Command {
 	return c
 }
 
+// taskID checks the arguments QUEUE [ID] and the group's name, and returns 0 if there is no id. list is the command
+// that shows the ids.
+func taskID(args []string, group, list string) (uint64, error) {
+	if err := cli.CheckQueueAndGroup(args[0], group); err != nil || len(args) == 1 {
+		return 0, err
+	}
+	id, err := strconv.ParseUint(args[1], 10, 64)
+	if err != nil || id == 0 {
+		return 0, cli.Usagef("id %q: must be a number that %s shows", args[1], list)
+	}
+	return id, nil
+}
+
 // withRedrives fetches the redrives that the arguments QUEUE [ID] select, keeps only those of the given group unless
 // its name is empty, and runs f with them.
 func withRedrives(ctx context.Context, a *cli.App, args []string, group string,
 	f func(context.Context, *client.Client, []*tierqv1.Redrive) error) error {
-	if err := cli.CheckQueueAndGroup(args[0], group); err != nil {
+	id, err := taskID(args, group, advice.Command("tierq dead status %s", args[0]))
+	if err != nil {
 		return err
-	}
-	var id uint64
-	if len(args) > 1 {
-		var err error
-		if id, err = strconv.ParseUint(args[1], 10, 64); err != nil || id == 0 {
-			return cli.Usagef("id %q: must be a number that %s shows", args[1],
-				advice.Command("tierq dead status %s", args[0]))
-		}
 	}
 	return a.WithFailFastClient(ctx, func(ctx context.Context, c *client.Client) error {
 		all, err := c.ListRedrives(ctx, args[0], id)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -77,16 +76,9 @@ func moveCancel(a *cli.App) *cobra.Command {
 // is empty, and runs f with them.
 func withMoves(ctx context.Context, a *cli.App, args []string, group string,
 	f func(context.Context, *client.Client, []*tierqv1.MessageMove) error) error {
-	if err := cli.CheckQueueAndGroup(args[0], group); err != nil {
+	id, err := taskID(args, group, advice.Command("tierq message move-status %s", args[0]))
+	if err != nil {
 		return err
-	}
-	var id uint64
-	if len(args) > 1 {
-		var err error
-		if id, err = strconv.ParseUint(args[1], 10, 64); err != nil || id == 0 {
-			return cli.Usagef("id %q: must be a number that %s shows", args[1],
-				advice.Command("tierq message move-status %s", args[0]))
-		}
 	}
 	return a.WithFailFastClient(ctx, func(ctx context.Context, c *client.Client) error {
 		all, err := c.ListMessageMoves(ctx, args[0], id)
