@@ -65,6 +65,7 @@ var drills = []drill{
 	{"RB-15", []string{"look", "purge", "over"}, drillRefusals, shared, ""},
 	{"RB-16", []string{"look", "cancel", "create", "over"}, drillGrowth, shared, ""},
 	{"RB-17", []string{"look", "accept", "over"}, drillClock, shared, ""},
+	{"RB-26", []string{"look", "refuse", "over"}, drillUnprocessed, shared, ""},
 	{"RB-1", []string{"look", "over"}, drillReadOnly, long, "no-outcome"},
 	{"RB-2", []string{"look", "verify", "replace", "over"}, drillDivergent, long, ""},
 	{"RB-2", []string{"look", "check", "rebuild", "over"}, drillUndecided, forged, "undecided"},
@@ -87,7 +88,6 @@ var drills = []drill{
 	{"RB-23", []string{"look", "thaw", "over"}, drillHangingDisk, long, ""},
 	{"RB-24", []string{"look", "route", "over"}, drillCutLink, long, ""},
 	{"RB-25", []string{"look", "token", "run", "over"}, drillBackupOverdue, long, ""},
-	{"RB-26", []string{"look", "refuse", "over"}, drillUnprocessed, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are
