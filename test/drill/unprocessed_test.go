@@ -4,6 +4,7 @@ package drill
 
 import (
 	"context"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,7 +28,8 @@ func drillUnprocessed(d *drilling) {
 	}
 	d.do("look")
 	d.do("refuse")
-	_, err := c.Publish(ctx, "rb-26", client.Message{})
+	hasty := d.f.Client(client.Options{PublishTimeout: 2 * time.Second}) // A client waits for room in a full queue.
+	_, err := hasty.Publish(context.Background(), "rb-26", client.Message{})
 	require.True(d.t, code.Is(err, code.QueueFull), "%v", err)
 	for left := 5; left > 0; {
 		got, err := c.Receive(ctx, "rb-26", "workers", client.ReceiveOptions{Max: left})
