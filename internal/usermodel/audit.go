@@ -112,6 +112,10 @@ func (s *story) readDead(g *group) (dead []*message, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(g.exporting) > 0 {
+		s.noteEnds(s.during)
+		g.noteExported(list.DeadLetters)
+	}
 	for _, letter := range list.DeadLetters {
 		m := s.find(letter.Address)
 		if m != nil && g.copied[m] {

@@ -83,13 +83,24 @@ func (s *story) readLetters() error {
 	return nil
 }
 
-// passOn notes that a dead letter has a copy, which takes its place. A purge or a limit may end the letter while its
-// copy is on the way.
+// passOn notes that a dead letter has a copy, which takes its place. The group keeps the letter until it has heard of
+// the copy, and until then a purge or a limit may end the letter.
 func (g *group) passOn(m *message) {
 	if g.debts[m] != nil {
-		g.end(m, asDead|g.termsOf(m, span{})&(asDropped|asRemoved))
+		g.end(m, asDead)
+		g.exporting[m] = true
 	}
 	g.copied[m] = true
+}
+
+// noteExported follows a list of the group's dead letters. Later purges do not concern a copied letter that has left it.
+func (g *group) noteExported(listed []*pb.DeadLetter) {
+	for m := range g.exporting {
+		if !slices.ContainsFunc(listed, func(l *pb.DeadLetter) bool { return l.Address == m.address }) {
+			g.ended[m] |= m.termsOfDeletion()
+			delete(g.exporting, m)
+		}
+	}
 }
 
 // redriveAll has the fleet redrive the known dead letters of a group, wherever they lie.

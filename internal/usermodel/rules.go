@@ -43,6 +43,7 @@ type message struct {
 
 	unmatched  *span    // since when no group matches it; nil: some group has, or none has judged it
 	refiltered bool     // a filter has refused it after its publish
+	givenUp    bool     // its group has left it when a rule may have ended it already
 	crowded    bool     // as an unmatched message, it was beyond a limit or the quota
 	only       *group   // to which it has returned from the dead-letter queue, or which has recovered it as a copy
 	others     []*group // the groups at the time of its return
@@ -68,6 +69,8 @@ type group struct {
 	epoch  uint64  // of the last reset
 	debts  map[*message]*debt
 	copied map[*message]bool // to the dead-letter queue
+	// exporting are the copied dead letters that the group may still list.
+	exporting map[*message]bool
 	// The messages that the group's start covers, and those of them that its filter has matched.
 	covers, matched map[*message]bool
 	recovered       map[*message]bool // as a copy; a reset keeps these

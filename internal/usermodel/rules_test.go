@@ -129,6 +129,18 @@ func TestALeavingGroupEndsNoProtection(t *testing.T) {
 	require.Equal(t, byUnmatchedAge, b.unwanted(delayed, minute(24*60+10)))
 }
 
+func TestAPurgeCountsForALetterOnlyWhileItsGroupHasIt(t *testing.T) {
+	b, g, moved, moving := example()
+	g.passOn(moved)
+	g.passOn(moving)
+	g.noteExported([]*pb.DeadLetter{{Address: moving.address}})
+	for _, m := range b.messages {
+		m.remove(byPurge, minute(1))
+	}
+	g.noteExported(nil)
+	require.Equal(t, tally{asDead: 1, asDead | asRemoved: 1}, b.tallyOf(g, false, minute(1)))
+}
+
 func TestARemovalFreesTheDedupID(t *testing.T) {
 	b, g, _, m := example()
 	b.options.Mode = pb.QueueMode_QUEUE_MODE_LOG

@@ -103,7 +103,7 @@ func (g *group) end(m *message, as terms) {
 func (g *group) termsOf(m *message, now span) terms {
 	d := g.debts[m]
 	if d == nil {
-		return cmp.Or(g.ended[m], asSkipped)
+		return cmp.Or(g.ended[m], asSkipped) | m.termsOfDeletion().onlyIf(g.exporting[m])
 	}
 	if m.gone {
 		now = m.goneAt
@@ -111,7 +111,12 @@ func (g *group) termsOf(m *message, now span) terms {
 	return asUnfinished.onlyIf(!m.gone && !d.dead) |
 		asDead.onlyIf((d.dead || d.mayBeDead) && (!m.gone || g.config.DeadLetterQueue != "")) |
 		asExpired.onlyIf(!d.dead && !now.before(m.lifeEnd(d))) |
-		asDropped.onlyIf(m.mayBeDropped || m.endedBy.drops()) |
+		m.termsOfDeletion()
+}
+
+// termsOfDeletion returns how a group counts m if the queue has deleted m before the group was done with it.
+func (m *message) termsOfDeletion() terms {
+	return asDropped.onlyIf(m.mayBeDropped || m.endedBy.drops()) |
 		asRemoved.onlyIf(m.endedBy == byPurge || m.endedBy == byCancel)
 }
 
@@ -128,7 +133,12 @@ func (b *books) restartCounts(g *group, gets []*message, now span) {
 			g.passed[asRemoved|uncounted.onlyIf(was&^open != 0)]++
 		}
 	}
-	g.ended = map[*message]terms{}
+	for m := range g.exporting {
+		if !slices.Contains(gets, m) {
+			g.passed[asRemoved|uncounted]++
+		}
+	}
+	g.ended, g.exporting = map[*message]terms{}, map[*message]bool{}
 }
 
 // tallyOf counts a group's messages. While the fleet is sifting, a skipped message may still count as unfinished.

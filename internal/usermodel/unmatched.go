@@ -11,7 +11,9 @@ import (
 // The rules of docs/use/filters.md#recover-unmatched-messages.
 
 // mayBeUnmatched includes finished messages that a filter has met later. Keeping those loses nothing.
-func (m *message) mayBeUnmatched() bool { return !m.unlisted && (m.unmatched != nil || m.refiltered) }
+func (m *message) mayBeUnmatched() bool {
+	return !m.unlisted && (m.unmatched != nil || m.refiltered || m.givenUp)
+}
 
 // noteUnmatched follows the filters' judgement of a message that somebody was waiting for.
 func (b *books) noteUnmatched(m *message, since span) {
@@ -24,8 +26,10 @@ func (b *books) noteUnmatched(m *message, since span) {
 // giveUp follows the deletion or reset of a group that had some debts. A message that the filters of the other groups
 // have refused is kept as if the group had never existed.
 func (b *books) giveUp(debts map[*message]*debt, now span) {
-	for _, m := range b.stored(func(m *message) bool { return debts[m] != nil && m.endedBy == "" }) {
-		if slices.ContainsFunc(b.groups, func(g *group) bool { return g.covers[m] }) {
+	for _, m := range b.stored(func(m *message) bool { return debts[m] != nil }) {
+		if m.endedBy != "" {
+			m.givenUp = true // An expired message takes up room until the queue has noticed its end.
+		} else if slices.ContainsFunc(b.groups, func(g *group) bool { return g.covers[m] }) {
 			b.noteUnmatched(m, now)
 		}
 	}
