@@ -369,8 +369,10 @@ func (a *actor) prepareMovedLetters() (part, error) {
 		a.sleepUpTo(raceTime / 2)
 		answer, at, err := timed(a, api.PurgeMovedLetters, &pb.PurgeMovedLettersRequest{Queue: source, Group: group})
 		for err == nil && answer.NextAddress != 0 {
-			answer, at, err = timed(a, api.PurgeMovedLetters, &pb.PurgeMovedLettersRequest{
+			var next interval
+			answer, next, err = timed(a, api.PurgeMovedLetters, &pb.PurgeMovedLettersRequest{
 				Queue: source, Group: group, FromPartition: answer.NextPartition, FromAddress: answer.NextAddress})
+			at.ended = next.ended
 		}
 		a.expect(func(_ *team, e *entry, x *expectation) {
 			if x.discarded = letters[e]; x.discarded {
