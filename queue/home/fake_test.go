@@ -247,7 +247,7 @@ func (s *fakeState) retention(c *queue.Retention, a *queue.Applied) {
 	}
 	for _, d := range c.Delayed {
 		m := s.messages[d.Address]
-		a.Delayed = true
+		a.Delayed, a.Rescheduled = true, true
 		if d.NewVisibleAt != 0 {
 			m.VisibleAt = d.NewVisibleAt
 			continue

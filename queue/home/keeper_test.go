@@ -500,6 +500,28 @@ func TestRescheduledBehindTheCursor(t *testing.T) {
 	})
 }
 
+// A redrive makes the home track a message that is not due, so the delayed index alone does not bring it.
+func TestRescheduleOfARedrivenMessageBinds(t *testing.T) {
+	for _, ordering := range []queue.Ordering{queue.OrderNone, queue.OrderKey} {
+		bubble(t, 1, queue.QueueOptions{Ordering: ordering}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+			r.create("g", r.replicas[0], queue.GroupConfig{})
+			r.send(1, func(m *queue.Message) { m.VisibleAt = r.stamp() + queue.Hour })
+			_, err := k.Act(within(time.Second), "g", ActRequest{Act: ActBury, Addresses: []queue.Address{1}})
+			require.NoError(t, err)
+			redriven, err := k.Redrive(within(time.Second), "g", nil, 1)
+			require.NoError(t, err)
+			require.Len(t, redriven, 1)
+			require.Empty(t, get(t, k, ReceiveRequest{Wait: 5 * time.Second}))
+
+			sooner := []queue.DelayedChange{{Address: 1, NewVisibleAt: r.stamp() + 3000}}
+			r.must(&queue.Retention{Stamp: r.stamp(), Delayed: sooner})
+			begun := r.boot()
+			require.Equal(t, []int{1}, bodies(get(t, k, ReceiveRequest{Wait: 20 * time.Second})))
+			require.InDelta(t, 3, (r.boot() - begun).Seconds(), 0.1)
+		})
+	}
+}
+
 // Calls that wait for the epoch are told at once that the group was deleted, whoever notices it.
 func TestDeletedWhileCallsWait(t *testing.T) {
 	bubble(t, 2, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {

@@ -52,7 +52,7 @@ func (l *Ledger) planRecheck(now time.Duration, stamp queue.Stamp) {
 	}
 	for a, e := range l.tracked {
 		expires := !e.live && e.expiresAt != 0 && e.expiresAt <= stamp+skewMargin
-		if all || e.unchecked || expires || waiting && e.waits(stamp) {
+		if all || e.unchecked || expires || waiting && e.waits(stamp) && (l.keyed || e.delayed) {
 			e.unchecked = false
 			l.recheck = append(l.recheck, a)
 		}
@@ -64,10 +64,11 @@ func (e *entry) waits(stamp queue.Stamp) bool {
 	return (e.place == placeTimed || e.place == placeBlocked) && e.notBefore > stamp
 }
 
-// delayedMark is the change mark of the delayed index where tracked entries depend on it.
+// delayedMark is the change mark of the delayed index where tracked entries depend on it. Without key order, only a
+// reschedule matters: a message is tracked before it is due if it was redriven, or was put off at the last moment.
 func (l *Ledger) delayedMark() uint64 {
 	if !l.keyed {
-		return 0
+		return l.marks.moved.Load()
 	}
 	return l.marks.delayed.Load()
 }
