@@ -106,6 +106,27 @@ func TestANewHomeRefusesNoResetOrDeletion(t *testing.T) {
 	})
 }
 
+// PauseQueue repeats a change that is fenced, and so does a client that configures a queue.
+func TestOptionsThatAGrowthHasOvertakenAreFenced(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 5*time.Minute)
+		leader, c := f.awaitLeader(nil), f.clientOf(testTenant)
+		before, err := leader.member.Queue(f.ctx, "q")
+		require.NoError(t, err)
+		_, err = c.GrowQueue(f.ctx, "q", 2)
+		require.NoError(t, err)
+		require.Eventually(t, func() bool {
+			q, err := leader.member.Queue(f.ctx, "q")
+			return err == nil && q.Options.Partitions == 2
+		}, time.Minute, 10*time.Millisecond)
+
+		paused := before.Options
+		paused.Paused = true
+		_, err = leader.setOptions(f.ctx, before, paused)
+		require.True(t, code.Is(err, code.MutationFenced), "%v", err)
+	})
+}
+
 // lateChange cancels, reschedules or removes one delayed message, and says whether that was confirmed.
 type lateChange func(ctx context.Context, c *client.Client, address uint64) bool
 

@@ -176,6 +176,10 @@ func (n *Node) setOptions(ctx context.Context, q catalog.Queue, o queue.QueueOpt
 		return api.QueueInfo{}, code.New(code.InvalidArgument, "options: %v", err)
 	}
 	res, err := n.member.Change(ctx, &catalog.ConfigureQueue{Tenant: q.Tenant, Name: q.Name, ExpectedID: q.ID, Options: o})
+	if code.Is(err, code.InvalidArgument) && res.Queue.Options.Partitions > o.Partitions {
+		// A growth has ended since q was read. The catalog then refuses the old number before it compares versions.
+		return n.setOptions(ctx, res.Queue, o)
+	}
 	if err != nil {
 		return api.QueueInfo{}, err
 	}
