@@ -106,7 +106,7 @@ func TestANewHomeRefusesNoResetOrDeletion(t *testing.T) {
 	})
 }
 
-// PauseQueue repeats a change that is fenced, and so does a client that configures a queue.
+// The code matters, because PauseQueue and the Go client's EnsureQueue repeat a change only if it is fenced.
 func TestOptionsThatAGrowthHasOvertakenAreFenced(t *testing.T) {
 	fleettest.Run(t, func(t *testing.T) {
 		f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 5*time.Minute)

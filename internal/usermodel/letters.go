@@ -93,7 +93,7 @@ func (g *group) passOn(m *message) {
 	g.copied[m] = true
 }
 
-// noteExported follows a list of the group's dead letters. Later purges do not concern a copied letter that has left it.
+// noteExported fixes the end of each copied letter that the group no longer lists, so a later purge cannot count it.
 func (g *group) noteExported(listed []*pb.DeadLetter) {
 	for m := range g.exporting {
 		if !slices.ContainsFunc(listed, func(l *pb.DeadLetter) bool { return l.Address == m.address }) {

@@ -43,7 +43,7 @@ type message struct {
 
 	unmatched  *span    // since when no group matches it; nil: some group has, or none has judged it
 	refiltered bool     // a filter has refused it after its publish
-	givenUp    bool     // its group has left it when a rule may have ended it already
+	givenUp    bool     // a deleted or reset group left it unfinished, and it may have ended before that
 	crowded    bool     // as an unmatched message, it was beyond a limit or the quota
 	only       *group   // to which it has returned from the dead-letter queue, or which has recovered it as a copy
 	others     []*group // the groups at the time of its return
