@@ -31,6 +31,7 @@ type api struct {
 	tierqv1connect.MessageServiceClient
 	tierqv1connect.RedriveServiceClient
 	tierqv1connect.HoldServiceClient
+	tierqv1connect.MessageMoveServiceClient
 }
 
 type method[Q, A any] func(api, context.Context, *connect.Request[Q]) (*connect.Response[A], error)
@@ -65,6 +66,7 @@ func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *ht
 			tierqv1connect.NewMessageServiceClient(client, "http://"+addr),
 			tierqv1connect.NewRedriveServiceClient(client, "http://"+addr),
 			tierqv1connect.NewHoldServiceClient(client, "http://"+addr),
+			tierqv1connect.NewMessageMoveServiceClient(client, "http://"+addr),
 		})
 	}
 	return l

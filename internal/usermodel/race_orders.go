@@ -15,7 +15,8 @@ type order struct {
 	name string
 	// prepare runs before the consumers start, and returns the operator's part in the race.
 	prepare func(*actor) (part, error)
-	// fencesHomes says that the command is refused if a home moves at the same time.
+	// fencesHomes says that no home may move at the same time. That would refuse the command or, as the docs say of a
+	// move, deliver a batch in both queues.
 	fencesHomes bool
 }
 
@@ -25,7 +26,9 @@ var orders = []order{
 	{name: "remove", prepare: nearDue((*actor).remove)},
 	{name: "pause of a group", prepare: anyTime((*actor).pauseGroup)},
 	{name: "pause of the queue", prepare: anyTime((*actor).pauseQueue)},
-	{name: "pause of a schedule", prepare: (*actor).prepareSchedule},
+	{name: "pause of a schedule", prepare: nearRun((*actor).pauseSchedule)},
+	{name: "deletion of a schedule", prepare: nearRun((*actor).deleteSchedule)},
+	{name: "move", prepare: (*actor).prepareMove, fencesHomes: true},
 	{name: "burial", prepare: anyTime((*actor).bury)},
 	{name: "purge", prepare: anyTime((*actor).purge)},
 	{name: "reset", prepare: anyTime((*actor).reset), fencesHomes: true},
