@@ -60,7 +60,7 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 		t.siftUpTo(start)
 		t.beginReview(c.ID, start)
 		g = t.edit(c.ID)
-		if t.resetGroup(g, start); g.present != nil && g.start < t.meta.Last {
+		if t.resetGroup(g, start); g.present != nil && g.start < t.meta.Last || t.skipsReturned(g) {
 			t.beginBacklog()
 		}
 		t.reviewAll()
@@ -100,7 +100,7 @@ func (t *tx) createGroup(c *Group, r *Result) {
 	g.done = &rangeSet{id: g.id}
 	t.meta.nextGroup++
 	t.begins(g, t.startOf(c.Start))
-	if g.present != nil && (len(t.s.ids) == 0 || g.start < t.kept()) {
+	if g.present != nil && (len(t.s.ids) == 0 || g.start < t.kept()) || t.skipsReturned(g) {
 		t.beginBacklog()
 	}
 	if len(t.s.ids) == 0 && (g.present != nil || g.assigned(&t.meta) < t.meta.Counters.Messages) {

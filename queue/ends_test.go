@@ -97,6 +97,37 @@ func TestAGroupThatMerelyExistedEndsNoProtection(t *testing.T) {
 	}
 }
 
+// The copy is meant for a deleted group and has outlived its original, so no group has ever processed the message.
+func TestAGroupWithoutAFilterKeepsAnotherGroupsCopyRecoverable(t *testing.T) {
+	const later = t0 + 2*queue.Day
+	for _, reset := range []bool{false, true} {
+		m := shardAt(t, queue.LevelEnds, queue.QueueOptions{})
+		owner, other := subscribe(t, m, t0, ofType("x")), subscribe(t, m, t0, "")
+		list := typed("p")
+		list[0].VisibleAt = later - queue.Hour
+		put(m, t0, list...)
+		settle(t, m, t0)
+		require.Equal(t, code.OK, refilter(m, owner, ofType("p")))
+		require.Equal(t, []queue.Address{2}, recoverFor(m, t0, owner))
+		deleteGroup(m, other)
+		settle(t, m, t0)
+		deleteGroup(m, owner)
+
+		next := subscribe(t, m, t0, "")
+		if settle(t, m, later); reset {
+			m.Do(&queue.Group{Stamp: later, Op: queue.GroupReset, ID: next, ExpectedEpoch: 1})
+		} else {
+			m.Do(&queue.Group{Stamp: later, Op: queue.GroupDelete, ID: next, ExpectedEpoch: 1})
+			next = subscribe(t, m, later, "")
+		}
+		settle(t, m, later)
+		require.Equal(t, []queue.Address{2}, unmatchedOf(t, m), "reset: %v", reset)
+		require.Equal(t, []queue.Address{3}, recoverFor(m, later, next))
+		require.Equal(t, []queue.Address{3}, waiting(t, m, next))
+		m.RequireSame()
+	}
+}
+
 func TestEachGroupRecoversWhatItHasSkipped(t *testing.T) {
 	for _, mode := range []queue.Mode{queue.ModeWork, queue.ModeLog} {
 		m := shardAt(t, queue.LevelEnds, queue.QueueOptions{Mode: mode})

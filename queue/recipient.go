@@ -37,3 +37,9 @@ func (g *group) siftReturned(to Address) {
 		g.selection = selection{sifted: g.start, changedAt: to, former: matchAll.Encode(), before: matchAll}
 	}
 }
+
+// skipsReturned says whether a group without a filter, which has just begun, may skip stored messages that are meant
+// for other groups. If their groups are gone, those messages become unmatched now, and must get their full time.
+func (t *tx) skipsReturned(g *group) bool {
+	return t.meta.FormatLevel >= LevelEnds && g.present == nil && g.start < t.meta.returnedTo
+}
