@@ -238,11 +238,19 @@ func (a *actor) bury() error {
 	if err := a.probe(); err != nil {
 		return err
 	}
-	answer, _, err := timed(a, api.PurgeDeadLetters, &pb.PurgeDeadLettersRequest{Queue: a.r.queue, Group: t.name})
-	if err == nil && answer.Purged != uint64(len(buried)) {
-		return fmt.Errorf("not binding: %v are buried in %q, and %d letters are purged", buried, t.name, answer.Purged)
+	request, purged := &pb.PurgeDeadLettersRequest{Queue: a.r.queue, Group: t.name}, uint64(0)
+	for more := true; more; more = request.FromAddress != 0 {
+		answer, _, err := timed(a, api.PurgeDeadLetters, request)
+		if err != nil {
+			return err
+		}
+		purged += answer.Purged
+		request.FromPartition, request.FromAddress = answer.NextPartition, answer.NextAddress
 	}
-	return err
+	if purged != uint64(len(buried)) {
+		return fmt.Errorf("not binding: %v are buried in %q, and %d letters are purged", buried, t.name, purged)
+	}
+	return nil
 }
 
 func (a *actor) purge() error {
