@@ -39,6 +39,7 @@ type apis struct {
 	schedule    func() tierqv1connect.ScheduleServiceClient
 	message     func() tierqv1connect.MessageServiceClient
 	hold        func() tierqv1connect.HoldServiceClient
+	job         func() tierqv1connect.JobServiceClient
 	preview     func() tierqv1connect.PreviewServiceClient
 	monitor     func() tierqv1connect.MonitorServiceClient
 }
@@ -68,6 +69,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		schedule:    stubs(tierqv1connect.NewScheduleServiceClient, hc, base),
 		message:     stubs(tierqv1connect.NewMessageServiceClient, hc, base),
 		hold:        stubs(tierqv1connect.NewHoldServiceClient, hc, base),
+		job:         stubs(tierqv1connect.NewJobServiceClient, hc, base),
 		preview:     stubs(tierqv1connect.NewPreviewServiceClient, hc, base),
 		monitor:     stubs(tierqv1connect.NewMonitorServiceClient, hc, base),
 	}

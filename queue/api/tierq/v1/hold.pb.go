@@ -254,7 +254,9 @@ type LiftHoldsRequest struct {
 	// Lifts the hold on the whole group, and leaves the holds on keys.
 	WholeGroup bool `protobuf:"varint,5,opt,name=whole_group,json=wholeGroup,proto3" json:"whole_group,omitempty"`
 	// Lifts all holds.
-	All           bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
+	All bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
+	// With key: also refills the key's token bucket of the per-key rate limit.
+	Refill        bool `protobuf:"varint,7,opt,name=refill,proto3" json:"refill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -331,12 +333,21 @@ func (x *LiftHoldsRequest) GetAll() bool {
 	return false
 }
 
+func (x *LiftHoldsRequest) GetRefill() bool {
+	if x != nil {
+		return x.Refill
+	}
+	return false
+}
+
 type LiftHoldsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of holds on keys that this call has lifted.
 	Keys uint64 `protobuf:"varint,1,opt,name=keys,proto3" json:"keys,omitempty"`
 	// Whether this call has lifted a hold on the whole group.
-	WholeGroup    bool `protobuf:"varint,2,opt,name=whole_group,json=wholeGroup,proto3" json:"whole_group,omitempty"`
+	WholeGroup bool `protobuf:"varint,2,opt,name=whole_group,json=wholeGroup,proto3" json:"whole_group,omitempty"`
+	// Whether the key's token bucket lacked tokens, and is full now.
+	Refilled      bool `protobuf:"varint,3,opt,name=refilled,proto3" json:"refilled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -385,6 +396,13 @@ func (x *LiftHoldsResponse) GetWholeGroup() bool {
 	return false
 }
 
+func (x *LiftHoldsResponse) GetRefilled() bool {
+	if x != nil {
+		return x.Refilled
+	}
+	return false
+}
+
 var File_tierq_v1_hold_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_hold_proto_rawDesc = "" +
@@ -407,7 +425,7 @@ const file_tierq_v1_hold_proto_rawDesc = "" +
 	"\x11ListHoldsResponse\x12$\n" +
 	"\x05holds\x18\x01 \x03(\v2\x0e.tierq.v1.HoldR\x05holds\x12%\n" +
 	"\x0enext_partition\x18\x02 \x01(\rR\rnextPartition\x12#\n" +
-	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\"\xb4\x01\n" +
+	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\"\xcc\x01\n" +
 	"\x10LiftHoldsRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
@@ -415,13 +433,15 @@ const file_tierq_v1_hold_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\x12\x1f\n" +
 	"\vwhole_group\x18\x05 \x01(\bR\n" +
 	"wholeGroup\x12\x10\n" +
-	"\x03all\x18\x06 \x01(\bR\x03allB\f\n" +
+	"\x03all\x18\x06 \x01(\bR\x03all\x12\x16\n" +
+	"\x06refill\x18\a \x01(\bR\x06refillB\f\n" +
 	"\n" +
-	"_partition\"H\n" +
+	"_partition\"d\n" +
 	"\x11LiftHoldsResponse\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x04R\x04keys\x12\x1f\n" +
 	"\vwhole_group\x18\x02 \x01(\bR\n" +
-	"wholeGroup2\x99\x01\n" +
+	"wholeGroup\x12\x1a\n" +
+	"\brefilled\x18\x03 \x01(\bR\brefilled2\x99\x01\n" +
 	"\vHoldService\x12D\n" +
 	"\tListHolds\x12\x1a.tierq.v1.ListHoldsRequest\x1a\x1b.tierq.v1.ListHoldsResponse\x12D\n" +
 	"\tLiftHolds\x12\x1a.tierq.v1.LiftHoldsRequest\x1a\x1b.tierq.v1.LiftHoldsResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"

@@ -280,7 +280,9 @@ type FindMessagesRequest struct {
 	// Bodies are truncated to this many bytes. If absent, whole bodies are returned.
 	MaxBodyBytes *uint32 `protobuf:"varint,8,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
 	// Only the messages that are kept because no group's filter matches them.
-	Unmatched     bool `protobuf:"varint,9,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	Unmatched bool `protobuf:"varint,9,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	// As in BrowseRequest.
+	WithHistory   bool `protobuf:"varint,10,opt,name=with_history,json=withHistory,proto3" json:"with_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +376,13 @@ func (x *FindMessagesRequest) GetMaxBodyBytes() uint32 {
 func (x *FindMessagesRequest) GetUnmatched() bool {
 	if x != nil {
 		return x.Unmatched
+	}
+	return false
+}
+
+func (x *FindMessagesRequest) GetWithHistory() bool {
+	if x != nil {
+		return x.WithHistory
 	}
 	return false
 }
@@ -901,7 +910,7 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\runtil_unix_ms\x18\x06 \x01(\x04R\vuntilUnixMs\x12.\n" +
 	"\x06states\x18\a \x03(\x0e2\x16.tierq.v1.MessageStateR\x06states\x12#\n" +
 	"\rreason_prefix\x18\b \x01(\tR\freasonPrefix\x12\x1a\n" +
-	"\bconsumer\x18\t \x01(\tR\bconsumer\"\xdc\x02\n" +
+	"\bconsumer\x18\t \x01(\tR\bconsumer\"\xff\x02\n" +
 	"\x13FindMessagesRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
@@ -911,7 +920,9 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\ffrom_address\x18\x06 \x01(\x04R\vfromAddress\x12\x14\n" +
 	"\x05limit\x18\a \x01(\rR\x05limit\x12)\n" +
 	"\x0emax_body_bytes\x18\b \x01(\rH\x01R\fmaxBodyBytes\x88\x01\x01\x12\x1c\n" +
-	"\tunmatched\x18\t \x01(\bR\tunmatchedB\f\n" +
+	"\tunmatched\x18\t \x01(\bR\tunmatched\x12!\n" +
+	"\fwith_history\x18\n" +
+	" \x01(\bR\vwithHistoryB\f\n" +
 	"\n" +
 	"_partitionB\x11\n" +
 	"\x0f_max_body_bytes\"\xed\x01\n" +

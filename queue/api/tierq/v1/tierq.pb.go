@@ -3348,7 +3348,14 @@ type GroupAccount struct {
 	// The ready messages that must wait for a rate limit, a per-key limit, or a hold.
 	Throttled uint64 `protobuf:"varint,9,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	// The number of unfinished messages, in any state, for each priority above 0.
-	ByPriority    map[uint32]uint64 `protobuf:"bytes,10,rep,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	ByPriority map[uint32]uint64 `protobuf:"bytes,10,rep,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The messages that consumers have released with a reason, because no handler could start them. The oldest of them
+	// has waited since unhandled_since_unix_ms, and unhandled_reason is its reason.
+	Unhandled            uint64 `protobuf:"varint,11,opt,name=unhandled,proto3" json:"unhandled,omitempty"`
+	UnhandledSinceUnixMs uint64 `protobuf:"varint,12,opt,name=unhandled_since_unix_ms,json=unhandledSinceUnixMs,proto3" json:"unhandled_since_unix_ms,omitempty"`
+	UnhandledReason      string `protobuf:"bytes,13,opt,name=unhandled_reason,json=unhandledReason,proto3" json:"unhandled_reason,omitempty"`
+	// The messages that were lost in repeated crashes of consumers, and are now delivered apart from each other.
+	Suspects      uint64 `protobuf:"varint,14,opt,name=suspects,proto3" json:"suspects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3451,6 +3458,34 @@ func (x *GroupAccount) GetByPriority() map[uint32]uint64 {
 		return x.ByPriority
 	}
 	return nil
+}
+
+func (x *GroupAccount) GetUnhandled() uint64 {
+	if x != nil {
+		return x.Unhandled
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetUnhandledSinceUnixMs() uint64 {
+	if x != nil {
+		return x.UnhandledSinceUnixMs
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetUnhandledReason() string {
+	if x != nil {
+		return x.UnhandledReason
+	}
+	return ""
+}
+
+func (x *GroupAccount) GetSuspects() uint64 {
+	if x != nil {
+		return x.Suspects
+	}
+	return 0
 }
 
 // ParkedExport says why a group's dead letters are not reaching their dead-letter queue. No dead letter is lost,
@@ -4228,7 +4263,10 @@ type ReceiveRequest struct {
 	// With key_batches, returns only one message of each key, as if key_batches were off.
 	OnePerKey bool `protobuf:"varint,12,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
 	// With key_batches, returns at most this many messages of each key. If 0, one key can fill the response.
-	MaxPerKey     uint32 `protobuf:"varint,13,opt,name=max_per_key,json=maxPerKey,proto3" json:"max_per_key,omitempty"`
+	MaxPerKey uint32 `protobuf:"varint,13,opt,name=max_per_key,json=maxPerKey,proto3" json:"max_per_key,omitempty"`
+	// Every lease of this receive that runs out uses an attempt, as in SQS. By default, leases that run out together use
+	// none, because only one of their messages may have crashed the consumer.
+	CountExpiry   bool `protobuf:"varint,14,opt,name=count_expiry,json=countExpiry,proto3" json:"count_expiry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4354,6 +4392,13 @@ func (x *ReceiveRequest) GetMaxPerKey() uint32 {
 	return 0
 }
 
+func (x *ReceiveRequest) GetCountExpiry() bool {
+	if x != nil {
+		return x.CountExpiry
+	}
+	return false
+}
+
 type Message struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Address uint64                 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
@@ -4378,8 +4423,11 @@ type Message struct {
 	// For a message with a key, the group's limit of this name; 0 for none. A worker counts its handlers that outlast
 	// their leases against the limit.
 	MaxInFlightPerKey uint32 `protobuf:"varint,16,opt,name=max_in_flight_per_key,json=maxInFlightPerKey,proto3" json:"max_in_flight_per_key,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Set if the message has been copied to this address, as by a redrive from a dead-letter queue. If empty, the key is
+	// QUEUE/PARTITION/ADDRESS@PUBLISHED_UNIX_MS of this message.
+	IdempotencyKey string `protobuf:"bytes,17,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -4522,6 +4570,13 @@ func (x *Message) GetMaxInFlightPerKey() uint32 {
 		return x.MaxInFlightPerKey
 	}
 	return 0
+}
+
+func (x *Message) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
 }
 
 // PartitionHome says which host is a group's home in one partition. Host 0 means that the home is currently unknown.
@@ -4885,7 +4940,10 @@ type AckRequest struct {
 	// Also accepts a receipt from an earlier home, if the message has not been delivered since.
 	AcrossHomes bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
 	// Refuses a lease that has run out, even if the message has not been delivered since.
-	LiveLease     bool `protobuf:"varint,8,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
+	LiveLease bool `protobuf:"varint,8,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
+	// Reports a success however late it is. The ack finishes the message even if the message was nacked, has been
+	// delivered again, or is a dead letter that is still in its group. Implies across_homes, and excludes live_lease.
+	Late          bool `protobuf:"varint,9,opt,name=late,proto3" json:"late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4976,6 +5034,13 @@ func (x *AckRequest) GetLiveLease() bool {
 	return false
 }
 
+func (x *AckRequest) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
 type NackRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -4990,7 +5055,11 @@ type NackRequest struct {
 	// Lets any full host accept the call and forward it to the home.
 	Forward bool `protobuf:"varint,7,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ExtendRequest.
-	AcrossHomes   bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	AcrossHomes bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	// The error with its causes and its stack, for the message's history. The host keeps the first and the last 4 KiB.
+	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Names the worker in the history, if the receive has named no consumer. The host keeps the first 80 bytes.
+	Worker        string `protobuf:"bytes,10,opt,name=worker,proto3" json:"worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5081,6 +5150,20 @@ func (x *NackRequest) GetAcrossHomes() bool {
 	return false
 }
 
+func (x *NackRequest) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *NackRequest) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
 type ReleaseRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -5104,7 +5187,14 @@ type ReleaseRequest struct {
 	// Declares that the messages never reached a consumer, so they do not count against a rate limit.
 	Unsent bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
 	// As in ExtendRequest.
-	AcrossHomes   bool `protobuf:"varint,11,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	AcrossHomes bool `protobuf:"varint,11,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	// Says why no handler could start the messages, as with an unknown kind or a target that is down. The host keeps the
+	// first 255 bytes, and `tierq doctor` reports them. Implies unsent.
+	Reason string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With a reason: a message that has been released in this way for so long becomes a dead letter. 0 means 24 h.
+	GiveUpAfterMs uint64 `protobuf:"varint,13,opt,name=give_up_after_ms,json=giveUpAfterMs,proto3" json:"give_up_after_ms,omitempty"`
+	// As in NackRequest.
+	Worker        string `protobuf:"bytes,14,opt,name=worker,proto3" json:"worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5216,6 +5306,27 @@ func (x *ReleaseRequest) GetAcrossHomes() bool {
 	return false
 }
 
+func (x *ReleaseRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ReleaseRequest) GetGiveUpAfterMs() uint64 {
+	if x != nil {
+		return x.GiveUpAfterMs
+	}
+	return 0
+}
+
+func (x *ReleaseRequest) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
 type RejectRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -5228,7 +5339,11 @@ type RejectRequest struct {
 	// Lets any full host accept the call and forward it to the home.
 	Forward bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ExtendRequest.
-	AcrossHomes   bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	AcrossHomes bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	// The error with its causes and its stack, for the message's history. The host keeps the first and the last 4 KiB.
+	Detail string `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Names the worker in the history, if the receive has named no consumer. The host keeps the first 80 bytes.
+	Worker        string `protobuf:"bytes,9,opt,name=worker,proto3" json:"worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5310,6 +5425,20 @@ func (x *RejectRequest) GetAcrossHomes() bool {
 		return x.AcrossHomes
 	}
 	return false
+}
+
+func (x *RejectRequest) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *RejectRequest) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
 }
 
 type ExtendRequest struct {
@@ -5827,8 +5956,9 @@ type ConsumeSettle struct {
 	Receipts []string `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// For a nack or a release.
 	DelayMs *uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
-	Reason  string  `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	LeaseMs uint64  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// For a nack, a reject or a release, as in their requests.
+	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	LeaseMs uint64 `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// Marks an ack whose answer the client does not wait for. The home may batch the ack with other acks for up to 50 ms.
 	// The ack frees room in the window at once.
 	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
@@ -5840,7 +5970,14 @@ type ConsumeSettle struct {
 	Hold   string `protobuf:"bytes,10,opt,name=hold,proto3" json:"hold,omitempty"`
 	Unsent bool   `protobuf:"varint,11,opt,name=unsent,proto3" json:"unsent,omitempty"`
 	// For an extend, as in ExtendRequest.
-	EndNow        bool `protobuf:"varint,12,opt,name=end_now,json=endNow,proto3" json:"end_now,omitempty"`
+	EndNow bool `protobuf:"varint,12,opt,name=end_now,json=endNow,proto3" json:"end_now,omitempty"`
+	// For a nack or a reject, as in NackRequest. A release takes worker too.
+	Detail string `protobuf:"bytes,13,opt,name=detail,proto3" json:"detail,omitempty"`
+	Worker string `protobuf:"bytes,14,opt,name=worker,proto3" json:"worker,omitempty"`
+	// For an ack, as in AckRequest.
+	Late bool `protobuf:"varint,15,opt,name=late,proto3" json:"late,omitempty"`
+	// For a release, as in ReleaseRequest.
+	GiveUpAfterMs uint64 `protobuf:"varint,16,opt,name=give_up_after_ms,json=giveUpAfterMs,proto3" json:"give_up_after_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5957,6 +6094,34 @@ func (x *ConsumeSettle) GetEndNow() bool {
 		return x.EndNow
 	}
 	return false
+}
+
+func (x *ConsumeSettle) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *ConsumeSettle) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *ConsumeSettle) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *ConsumeSettle) GetGiveUpAfterMs() uint64 {
+	if x != nil {
+		return x.GiveUpAfterMs
+	}
+	return 0
 }
 
 // ConsumeWindow replaces the stream's window. A window of 0 messages pauses the stream. A smaller window does not take
@@ -10412,7 +10577,9 @@ type BrowseRequest struct {
 	// Returns only the messages that this filter matches. A call reads for about a second, so a page may be empty.
 	Filter *Filter `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
 	// If set together with filter, the call only counts the messages and returns none.
-	Count         bool `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
+	Count bool `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
+	// Also returns each message's history in its stored form.
+	WithHistory   bool `protobuf:"varint,9,opt,name=with_history,json=withHistory,proto3" json:"with_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10503,6 +10670,13 @@ func (x *BrowseRequest) GetCount() bool {
 	return false
 }
 
+func (x *BrowseRequest) GetWithHistory() bool {
+	if x != nil {
+		return x.WithHistory
+	}
+	return false
+}
+
 type BrowsedMessage struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Address         uint64                 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
@@ -10521,7 +10695,11 @@ type BrowsedMessage struct {
 	Partition  uint32 `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`
 	Priority   uint32 `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`
 	// True if no group's filter matches the message. ACT_RECOVER gives such a message to a group.
-	Unmatched     bool `protobuf:"varint,13,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	Unmatched bool `protobuf:"varint,13,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	// As in Message.
+	IdempotencyKey string `protobuf:"bytes,14,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	// The history in its stored form, with which hosts move it to another queue. GetJob returns a readable history.
+	History       []byte `protobuf:"bytes,15,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10645,6 +10823,20 @@ func (x *BrowsedMessage) GetUnmatched() bool {
 		return x.Unmatched
 	}
 	return false
+}
+
+func (x *BrowsedMessage) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *BrowsedMessage) GetHistory() []byte {
+	if x != nil {
+		return x.History
+	}
+	return nil
 }
 
 type BrowseResponse struct {
@@ -11246,7 +11438,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"unfinished\x18\b \x01(\x04R\n" +
 	"unfinished\x12\x1d\n" +
 	"\n" +
-	"dead_moved\x18\t \x01(\x04R\tdeadMoved\"\x91\x03\n" +
+	"dead_moved\x18\t \x01(\x04R\tdeadMoved\"\xad\x04\n" +
 	"\fGroupAccount\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x04R\x05ready\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1a\n" +
@@ -11259,7 +11451,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tthrottled\x18\t \x01(\x04R\tthrottled\x12G\n" +
 	"\vby_priority\x18\n" +
 	" \x03(\v2&.tierq.v1.GroupAccount.ByPriorityEntryR\n" +
-	"byPriority\x1a=\n" +
+	"byPriority\x12\x1c\n" +
+	"\tunhandled\x18\v \x01(\x04R\tunhandled\x125\n" +
+	"\x17unhandled_since_unix_ms\x18\f \x01(\x04R\x14unhandledSinceUnixMs\x12)\n" +
+	"\x10unhandled_reason\x18\r \x01(\tR\x0funhandledReason\x12\x1a\n" +
+	"\bsuspects\x18\x0e \x01(\x04R\bsuspects\x1a=\n" +
 	"\x0fByPriorityEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa7\x01\n" +
@@ -11321,7 +11517,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"_partition\":\n" +
 	"\x11MoveGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xb4\x03\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xd7\x03\n" +
 	"\x0eReceiveRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
@@ -11336,12 +11532,13 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	" \x01(\bR\aforward\x12\x1b\n" +
 	"\tkeep_turn\x18\v \x01(\bR\bkeepTurn\x12\x1e\n" +
 	"\vone_per_key\x18\f \x01(\bR\tonePerKey\x12\x1e\n" +
-	"\vmax_per_key\x18\r \x01(\rR\tmaxPerKeyB\n" +
+	"\vmax_per_key\x18\r \x01(\rR\tmaxPerKey\x12!\n" +
+	"\fcount_expiry\x18\x0e \x01(\bR\vcountExpiryB\n" +
 	"\n" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\xff\x03\n" +
+	"_partition\"\xa8\x04\n" +
 	"\aMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\tR\areceipt\x12\x12\n" +
@@ -11360,7 +11557,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\flast_failure\x18\r \x01(\tR\vlastFailure\x12\x1c\n" +
 	"\tpartition\x18\x0e \x01(\rR\tpartition\x12\x1a\n" +
 	"\bpriority\x18\x0f \x01(\rR\bpriority\x120\n" +
-	"\x15max_in_flight_per_key\x18\x10 \x01(\rR\x11maxInFlightPerKey\"i\n" +
+	"\x15max_in_flight_per_key\x18\x10 \x01(\rR\x11maxInFlightPerKey\x12'\n" +
+	"\x0fidempotency_key\x18\x11 \x01(\tR\x0eidempotencyKey\"i\n" +
 	"\rPartitionHome\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x10\n" +
@@ -11392,7 +11590,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12#\n" +
 	"\rdead_lettered\x18\x02 \x01(\rR\fdeadLettered\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\rR\askipped\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xfb\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x8f\x02\n" +
 	"\n" +
 	"AckRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
@@ -11403,9 +11601,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\apatient\x18\x06 \x01(\bR\apatient\x12!\n" +
 	"\facross_homes\x18\a \x01(\bR\vacrossHomes\x12\x1d\n" +
 	"\n" +
-	"live_lease\x18\b \x01(\bR\tliveLeaseB\f\n" +
+	"live_lease\x18\b \x01(\bR\tliveLease\x12\x12\n" +
+	"\x04late\x18\t \x01(\bR\x04lateB\f\n" +
 	"\n" +
-	"_partition\"\x88\x02\n" +
+	"_partition\"\xb8\x02\n" +
 	"\vNackRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -11414,10 +11613,13 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12!\n" +
 	"\tpartition\x18\x06 \x01(\rH\x01R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\a \x01(\bR\aforward\x12!\n" +
-	"\facross_homes\x18\b \x01(\bR\vacrossHomesB\v\n" +
+	"\facross_homes\x18\b \x01(\bR\vacrossHomes\x12\x16\n" +
+	"\x06detail\x18\t \x01(\tR\x06detail\x12\x16\n" +
+	"\x06worker\x18\n" +
+	" \x01(\tR\x06workerB\v\n" +
 	"\t_delay_msB\f\n" +
 	"\n" +
-	"_partition\"\xc9\x02\n" +
+	"_partition\"\xa2\x03\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -11431,9 +11633,12 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x04hold\x18\t \x01(\tR\x04hold\x12\x16\n" +
 	"\x06unsent\x18\n" +
 	" \x01(\bR\x06unsent\x12!\n" +
-	"\facross_homes\x18\v \x01(\bR\vacrossHomesB\f\n" +
+	"\facross_homes\x18\v \x01(\bR\vacrossHomes\x12\x16\n" +
+	"\x06reason\x18\f \x01(\tR\x06reason\x12'\n" +
+	"\x10give_up_after_ms\x18\r \x01(\x04R\rgiveUpAfterMs\x12\x16\n" +
+	"\x06worker\x18\x0e \x01(\tR\x06workerB\f\n" +
 	"\n" +
-	"_partition\"\xdd\x01\n" +
+	"_partition\"\x8d\x02\n" +
 	"\rRejectRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -11441,7 +11646,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12!\n" +
 	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\x06 \x01(\bR\aforward\x12!\n" +
-	"\facross_homes\x18\a \x01(\bR\vacrossHomesB\f\n" +
+	"\facross_homes\x18\a \x01(\bR\vacrossHomes\x12\x16\n" +
+	"\x06detail\x18\b \x01(\tR\x06detail\x12\x16\n" +
+	"\x06worker\x18\t \x01(\tR\x06workerB\f\n" +
 	"\n" +
 	"_partition\"\xf9\x01\n" +
 	"\rExtendRequest\x12\x14\n" +
@@ -11489,7 +11696,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	" \x01(\bR\tonePerKeyB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\xd0\x02\n" +
+	"_partition\"\xbd\x03\n" +
 	"\rConsumeSettle\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1a\n" +
@@ -11504,7 +11711,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x04hold\x18\n" +
 	" \x01(\tR\x04hold\x12\x16\n" +
 	"\x06unsent\x18\v \x01(\bR\x06unsent\x12\x17\n" +
-	"\aend_now\x18\f \x01(\bR\x06endNowB\v\n" +
+	"\aend_now\x18\f \x01(\bR\x06endNow\x12\x16\n" +
+	"\x06detail\x18\r \x01(\tR\x06detail\x12\x16\n" +
+	"\x06worker\x18\x0e \x01(\tR\x06worker\x12\x12\n" +
+	"\x04late\x18\x0f \x01(\bR\x04late\x12'\n" +
+	"\x10give_up_after_ms\x18\x10 \x01(\x04R\rgiveUpAfterMsB\v\n" +
 	"\t_delay_ms\"Q\n" +
 	"\rConsumeWindow\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\rR\bmessages\x12\x14\n" +
@@ -11893,7 +12104,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"_partition\"Y\n" +
 	"\x15ChangeDelayedResponse\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12&\n" +
-	"\x0fvisible_unix_ms\x18\x02 \x01(\x04R\rvisibleUnixMs\"\xb4\x02\n" +
+	"\x0fvisible_unix_ms\x18\x02 \x01(\x04R\rvisibleUnixMs\"\xd7\x02\n" +
 	"\rBrowseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12!\n" +
@@ -11902,10 +12113,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0emax_body_bytes\x18\x05 \x01(\rH\x01R\fmaxBodyBytes\x88\x01\x01\x12%\n" +
 	"\x0efrom_partition\x18\x06 \x01(\rR\rfromPartition\x12(\n" +
 	"\x06filter\x18\a \x01(\v2\x10.tierq.v1.FilterR\x06filter\x12\x14\n" +
-	"\x05count\x18\b \x01(\bR\x05countB\f\n" +
+	"\x05count\x18\b \x01(\bR\x05count\x12!\n" +
+	"\fwith_history\x18\t \x01(\bR\vwithHistoryB\f\n" +
 	"\n" +
 	"_partitionB\x11\n" +
-	"\x0f_max_body_bytes\"\xa2\x03\n" +
+	"\x0f_max_body_bytes\"\xe5\x03\n" +
 	"\x0eBrowsedMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12*\n" +
 	"\x11published_unix_ms\x18\x02 \x01(\x04R\x0fpublishedUnixMs\x12&\n" +
@@ -11922,7 +12134,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	" \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tpartition\x18\v \x01(\rR\tpartition\x12\x1a\n" +
 	"\bpriority\x18\f \x01(\rR\bpriority\x12\x1c\n" +
-	"\tunmatched\x18\r \x01(\bR\tunmatched\"\xbd\x01\n" +
+	"\tunmatched\x18\r \x01(\bR\tunmatched\x12'\n" +
+	"\x0fidempotency_key\x18\x0e \x01(\tR\x0eidempotencyKey\x12\x18\n" +
+	"\ahistory\x18\x0f \x01(\fR\ahistory\"\xbd\x01\n" +
 	"\x0eBrowseResponse\x124\n" +
 	"\bmessages\x18\x01 \x03(\v2\x18.tierq.v1.BrowsedMessageR\bmessages\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12%\n" +
