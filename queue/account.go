@@ -22,6 +22,13 @@ type Account struct {
 	Throttled uint64 `json:"throttled"`
 	// ByPriority counts the unfinished messages of each priority above 0, in whatever state.
 	ByPriority [MaxPriority + 1]uint64 `json:"by_priority,omitzero"`
+	// Unhandled counts the messages that no handler could start. The one that has waited longest has done so since
+	// UnhandledSince, for UnhandledReason.
+	Unhandled       uint64 `json:"unhandled,omitzero"`
+	UnhandledSince  Stamp  `json:"unhandled_since_unix_ms,omitzero"`
+	UnhandledReason string `json:"-"` // The statistics show no text of users.
+	// Suspects counts the messages with SuspectLosses or more.
+	Suspects uint64 `json:"suspects,omitzero"`
 }
 
 // Unfinished is the number of messages that are neither finished nor dead.
@@ -169,20 +176,36 @@ func (c *counter) countFailed() {
 				return
 			}
 		}
-		if c.out.Steps++; !l.isUnfinished(a) || listed(c.home.Held, a) {
+		if c.out.Steps++; !l.isUnfinished(a) {
 			continue
 		}
 		retry, err := readRetryState(l.retry.value())
 		check(err)
-		switch {
+		switch c.countTroubles(&retry); {
+		case listed(c.home.Held, a):
 		case !c.home.Serving && l.lease.has(a):
 			c.out.InFlight++
 		case retry.NotBefore > c.now:
 			c.out.Retrying++
 			c.out.Until = min(c.out.Until, retry.NotBefore)
+		case retry.Waits(c.now):
+			c.out.Retrying++
 		default:
 			c.dueAgain++
 		}
+	}
+}
+
+// countTroubles counts a message that is a suspect, or that no handler could start.
+func (c *counter) countTroubles(retry *RetryState) {
+	if retry.Losses >= SuspectLosses {
+		c.out.Suspects++
+	}
+	if retry.UnhandledSince == 0 {
+		return
+	}
+	if c.out.Unhandled++; c.out.Unhandled == 1 || retry.UnhandledSince < c.out.UnhandledSince {
+		c.out.UnhandledSince, c.out.UnhandledReason = retry.UnhandledSince, retry.Reason
 	}
 }
 
@@ -308,7 +331,7 @@ func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 			}
 			continue
 		}
-		isDue := max(d.VisibleAt, d.Retry.NotBefore) <= c.now
+		isDue := d.VisibleAt <= c.now && !d.Retry.Waits(c.now)
 		if waiting++; isDue {
 			dueSeen++
 		}

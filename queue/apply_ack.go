@@ -155,6 +155,7 @@ func (f *finisher) forget(a Address) {
 	t, c, id := f.t, &f.g.c, f.g.id
 	if f.retry.has(a) {
 		t.b.Delete(appendGroupAddressKey(t.key[:0], kindRetry, id, a))
+		t.dropHistory(a, id)
 		c.Retrying--
 	}
 	if f.lease.has(a) {
@@ -164,6 +165,7 @@ func (f *finisher) forget(a Address) {
 	if f.dead.has(a) {
 		t.dropExportAt(f.g, a, f.dead.value())
 		t.b.Delete(appendGroupAddressKey(t.key[:0], kindDead, id, a))
+		t.dropHistory(a, id)
 		c.Dead--
 	}
 }
@@ -182,6 +184,7 @@ func (t *tx) releaseParked(a Address, value []byte) {
 // deleteMessage removes a message that every group has finished; the caller counts why.
 func (t *tx) deleteMessage(a Address, parked bool, h *messageHead) {
 	t.unindex(a)
+	t.dropHistory(a, broughtAlong)
 	c, count := &t.meta.Counters, t.count(a)
 	c.Messages--
 	c.Bytes -= h.size

@@ -20,7 +20,7 @@ import (
 // A message with a priority gets its bit (priority.go). A schedule's publish has its own rules (apply_schedule.go),
 // and so has a publish for one group (apply_return.go) or of whole letters (apply_whole.go).
 //
-// Version 1: as above.
+// Version 1: as above. Version 3 also stores the Origin and the History of messages.
 
 // useGrain is how exactly the last use of a producer is known. Part of the format.
 const useGrain Stamp = 60 * 1000
@@ -37,6 +37,8 @@ type enqueuer struct {
 	bits    []*changedBits
 	free    reserve
 	latest  Stamp // Publish.Latest of the publish under way
+	// historyCopied counts the bytes of the histories that this command has stored.
+	historyCopied uint64
 	// The schedules that this command has read.
 	schedules map[string]*Schedule
 }
@@ -262,7 +264,11 @@ func (e *enqueuer) store(h messageHead, m *Message) Address {
 	e.meta.Last++
 	a, clock := e.meta.Last, e.now()
 	h.size, h.stamp, h.key = uint64(m.Bytes()), e.published(), m.Key
-	h.priority = e.prioritize(a, m.Priority)
+	h.priority, h.origin = e.prioritize(a, m.Priority), []byte(m.Origin)
+	if len(m.History) > 0 {
+		e.putHistory(a, broughtAlong, m.History)
+		e.historyCopied += uint64(len(m.History))
+	}
 	kind := byte(kindMessage)
 	count := e.count(a)
 	c := &e.meta.Counters

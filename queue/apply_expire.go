@@ -18,17 +18,20 @@ const maxRewriteBytes = 1 << 20
 //	redrive  dead, not exporting  attempts 0, round + 1; from level 5 on a new life begins
 //	export   dead               moves it along its export: see expirer.export
 //	remove   not dead           finishes it, as purged; from level 7 on
+//	ack      dead, not exporting  finishes it, as acked; from level 9 on
 //
 // A dead entry is also skipped, with the stored change number unchanged, when the messages that the command parked
 // before it exceed maxRewriteBytes: propose it again.
 //
-// Version 1: as above. Version 2 also stores token buckets.
+// Version 1: as above. Version 2 also stores token buckets. Version 3 also stores moves, the losses of an update or
+// release, and the attempt of an entry that leaves its message unfinished. A release with an attempt stores its reason.
 func (t *tx) expire(c *Expire, r *Result) {
 	g := t.fenced(c.Group, c.Epoch, r)
 	if g == nil {
 		return
 	}
 	t.storeTokenBuckets(g.id, c.Buckets)
+	t.recordMoves(c.Moves...)
 	x := &expirer{tx: t, g: g, finisher: newFinisher(t, g), seen: make(map[Address]*entryState, len(c.Entries))}
 	defer x.finisher.close()
 	r.Expires = make([]ExpireResult, len(c.Entries))
@@ -100,12 +103,15 @@ func (x *expirer) entry(c *ExpireEntry) ExpireResult {
 	if e.finished || r.Change != c.Change {
 		return r
 	}
-	deadKind := c.Kind == ExpireRedrive || c.Kind == ExpireExport
+	deadKind := c.Kind == ExpireRedrive || c.Kind == ExpireExport || c.Kind == ExpireAck
 	if deadKind != e.isDead || !x.apply(c, e) {
 		return r
 	}
 	if c.Kind != ExpireRemove {
 		x.finisher.seen(c.Address)
+	}
+	if c.Attempt != nil && !e.finished {
+		x.recordAttempt(x.g, c.Address, *c.Attempt)
 	}
 	x.lives.touched.add(c.Address, c.Address)
 	return e.result(true)
@@ -116,6 +122,7 @@ func (x *expirer) apply(c *ExpireEntry, e *entryState) bool {
 	switch c.Kind {
 	case ExpireUpdate:
 		e.retry.Attempts, e.retry.NotBefore, e.retry.Reason = c.Attempts, c.NotBefore, c.Reason
+		e.retry.Losses, e.retry.UnhandledSince = c.Losses, c.UnhandledSince
 		if e.retry.firstFailure == 0 {
 			e.retry.firstFailure = x.now()
 		}
@@ -126,7 +133,10 @@ func (x *expirer) apply(c *ExpireEntry, e *entryState) bool {
 	case ExpireLease:
 		x.recordLease(c, e)
 	case ExpireRelease:
-		e.retry.NotBefore = c.NotBefore
+		e.retry.NotBefore, e.retry.Losses, e.retry.UnhandledSince = c.NotBefore, c.Losses, c.UnhandledSince
+		if c.Attempt != nil {
+			e.retry.Reason = c.Attempt.Reason
+		}
 		x.dropLease(c.Address, e)
 	case ExpireClaim:
 		e.retry.Attempts++
@@ -138,6 +148,13 @@ func (x *expirer) apply(c *ExpireEntry, e *entryState) bool {
 		return x.export(c, e)
 	case ExpireRemove:
 		x.remove(c.Address, e)
+		return true
+	case ExpireAck:
+		if e.dead.ExportState >= ExportExporting {
+			return false
+		}
+		x.g.c.Acked++
+		x.finishDead(c.Address, e)
 		return true
 	}
 	x.putRetry(c.Address, e)
@@ -191,6 +208,7 @@ func (x *expirer) endAttempts(a Address, e *entryState) {
 // remove does not use finisher.finish, whose cursors miss what earlier entries of the command have written.
 func (x *expirer) remove(a Address, e *entryState) {
 	x.endAttempts(a, e)
+	x.dropHistory(a, x.g.id)
 	*e = entryState{finished: true}
 	x.g.c.Purged++
 	x.finish(x.g, a)

@@ -17,7 +17,7 @@ const MaxGroups = 1024
 // Create: epoch 1. The same create again answers the group as it is; another configuration or start under the name
 // is refused with GroupExistsMismatch; LimitReached beyond MaxGroups. From LevelCollect on, the messages that a work
 // queue's first group skips are kept for SetUpMs.
-// Delete: range deletes, nothing is walked; UnknownGroup; MutationFenced unless the epoch is the expected one.
+// Delete: range deletes, and a walk over the histories; UnknownGroup; MutationFenced unless the epoch is the expected one.
 // Messages that only this group held back are reclaimed by Retention commands. From LevelEnds on, those that the
 // other groups' filters have refused become unmatched instead (unmatched_review.go).
 // Reset: the group starts anew, as a new group would: finished ranges, retry state, recorded leases and dead
@@ -126,6 +126,7 @@ func (t *tx) clearGroup(id GroupID) {
 	for _, kind := range [...]byte{kindDone, kindRetry, kindLease, kindDead, kindExport} {
 		t.b.DeleteRange(appendKey1(nil, kind, uint64(id)), appendKey1(nil, kind, uint64(id)+1))
 	}
+	t.dropHistoriesIf(1, MaxAddress, func(_ Address, of GroupID) bool { return of == id })
 	if t.meta.FormatLevel >= LevelEnds {
 		t.b.DeleteRange(appendKey1(nil, kindFormerFilter, uint64(id)), appendKey1(nil, kindFormerFilter, uint64(id)+1))
 	}

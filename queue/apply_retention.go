@@ -38,7 +38,7 @@ import (
 // An empty command goes on removing entries of the delayed index that a purge left behind, mapping what is gone
 // (gone.go), sifting (sift.go), evicting (unmatched_evict.go) and collecting, like every other.
 //
-// Version 1: as above.
+// Version 1: as above. Version 3 also stores moves (moverecord.go).
 func (t *tx) retention(c *Retention, r *Result) {
 	if r.Code = t.mayRetain(c); r.Code != code.OK {
 		r.Version = t.meta.Options.Version
@@ -73,6 +73,7 @@ func (t *tx) retention(c *Retention, r *Result) {
 	r.Delayed = t.changeDelayed(c.Delayed)
 	t.setOptions(c)
 	t.forgetOutboxes(c.Forget)
+	t.recordMoves(c.Moves...)
 	t.sweep()
 	t.sweepMarks()
 	t.mapGone()
@@ -241,6 +242,7 @@ const manyKeys = 128
 // deleteInPlace removes the messages of first..last. Nothing in place lies below first, so range deletes of one line
 // after the other do not overlap.
 func (t *tx) deleteInPlace(first, last Address) {
+	t.dropBroughtInPlace(first, last)
 	if last-first >= manyKeys {
 		t.b.DeleteRange(appendMessageKey(nil, first), appendMessageKey(nil, last+1))
 		return
@@ -423,6 +425,7 @@ func (t *tx) finishFor(g *group, a Address) {
 			*x.n--
 		}
 	}
+	t.dropHistory(a, g.id)
 	t.finish(g, a)
 }
 

@@ -127,16 +127,20 @@ func (t *tx) recoverUnmatched(c *UnmatchedChange) (states []AckState, lacking ui
 // renew replaces a message that every group has finished by a copy under the next address.
 func (e *enqueuer) renew(old *StoredMessage, h messageHead) Address {
 	e.dropUnseen(old.Address) // Its dedup id stays known.
+	old.History = storedHistory(e.r, &e.meta.history, old.Address, broughtAlong)
 	e.deleteMessage(old.Address, old.Parked, &h)
 	e.meta.Counters.Reclaimed++
-	return e.storeAnew(old, h, recipient{})
+	a := e.storeAnew(old, h, recipient{})
+	e.movedHere(old.Address, "", a)
+	return a
 }
 
 // storeAnew stores a copy of a message, with its due time and a new life of the same length.
 func (e *enqueuer) storeAnew(old *StoredMessage, h messageHead, to recipient) Address {
 	end := h.life().from(max(e.now(), h.visibleAt)).end
 	return e.store(messageHead{expiresAt: end, producer: h.producer, seq: h.seq, recipient: to},
-		&Message{Key: old.Key, VisibleAt: old.VisibleAt, Priority: old.Priority, Headers: old.Headers, Body: old.Body})
+		&Message{Key: old.Key, VisibleAt: old.VisibleAt, Priority: old.Priority, Headers: old.Headers, Body: old.Body,
+			Origin: e.originOf(old), History: old.History})
 }
 
 // skipFor finishes a new message for some groups.

@@ -118,7 +118,7 @@ func (p *Publish) validateRequeue() *code.Error {
 	for i := range p.Messages {
 		m := &p.Messages[i]
 		if m.Seq == 0 || m.Seq > Seq(MaxAddress) || m.Bytes()+len(m.DedupID)+len(m.Headers) > 0 ||
-			m.VisibleAt != 0 || m.ExpiresAt != 0 || m.Priority != 0 {
+			len(m.Origin)+len(m.History) > 0 || m.VisibleAt != 0 || m.ExpiresAt != 0 || m.Priority != 0 {
 			return invalid("Messages[%d]: with Requeue a message is only a Seq, which is an address", i)
 		}
 	}
@@ -126,12 +126,13 @@ func (p *Publish) validateRequeue() *code.Error {
 }
 
 func (e *enqueuer) requeue(p *Publish) PublishResult {
-	from, before := len(e.results), e.meta.Counters.PublishedBytes
+	copied := func() uint64 { return e.meta.Counters.PublishedBytes + e.historyCopied }
+	from, before := len(e.results), copied()
 	r := MessageResult{Code: code.OK}
 	for i := range p.Messages {
 		switch {
 		case r.Code != code.OK:
-		case e.meta.Counters.PublishedBytes-before >= maxRewriteBytes:
+		case copied()-before >= maxRewriteBytes:
 			r = MessageResult{Code: code.Skipped}
 		default:
 			r = e.requeueLetter(p, Address(p.Messages[i].Seq))
@@ -155,7 +156,7 @@ func (e *enqueuer) requeueLetter(p *Publish, a Address) MessageResult {
 	s, err := readMessage(a, true, value)
 	check(err)
 	m := Message{Key: s.Key, Headers: s.Headers, Body: s.Body, Priority: s.Priority, VisibleAt: s.VisibleAt,
-		ExpiresAt: s.LifeLength()}
+		ExpiresAt: s.LifeLength(), Origin: e.originOf(&s), History: wholeHistory(e.r, &e.meta.history, a, id)}
 	switch {
 	case e.meta.Last >= MaxAddress:
 		return MessageResult{Code: code.LimitReached}
@@ -169,7 +170,9 @@ func (e *enqueuer) requeueLetter(p *Publish, a Address) MessageResult {
 	e.releaseParked(a, value)
 	e.lives.touched.add(a, a)
 	e.event.Exports = append(slices.DeleteFunc(e.event.Exports, func(x GroupID) bool { return x == id }), id)
-	return MessageResult{Code: code.OK, Address: e.append(p, &m)}
+	to := e.append(p, &m)
+	e.movedHere(a, p.Only, to)
+	return MessageResult{Code: code.OK, Address: to}
 }
 
 // onlyNeededBy says whether a message gives its room back when one group finishes it.

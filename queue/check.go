@@ -56,6 +56,8 @@ func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	c.schedules()
 	c.unmatched(groups)
 	c.recoveries(groups)
+	c.histories()
+	c.moves()
 	for _, g := range groups {
 		err := c.groupOf(g)
 		if errors.Is(err, ErrCorrupt) {

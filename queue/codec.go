@@ -80,7 +80,11 @@ func EncodeCommand(dst []byte, c Command) ([]byte, error) {
 
 func appendCommand(dst []byte, c Command) []byte {
 	start := len(dst)
-	if dst = appendVersion1(dst, c); hasTokenBuckets(c) {
+	switch dst = appendVersion1(dst, c); {
+	case HasPasts(c):
+		dst[start] = commandVersion3
+		dst = appendVersion3(dst, c)
+	case hasTokenBuckets(c):
 		dst[start] = commandVersion2
 		dst = appendTokenBuckets(dst, *tokenBucketsOf(c))
 	}
@@ -119,8 +123,8 @@ func DecodeCommand(b []byte) (Command, error) { return decodeCommand(b, nil) }
 func decodeCommand(b []byte, slab []Message) (Command, error) {
 	d := decoder{b: b, slab: slab}
 	version := d.byte()
-	if d.err == nil && version != commandVersion && version != commandVersion2 {
-		return nil, formatErrorf("command version %d: this binary reads up to version %d", version, commandVersion2)
+	if d.err == nil && (version < commandVersion || version > commandVersion3) {
+		return nil, formatErrorf("command version %d: this binary reads up to version %d", version, commandVersion3)
 	}
 	tag := d.byte()
 	stamp := Stamp(d.uint("stamp", uint64(MaxStamp)))
@@ -141,8 +145,11 @@ func decodeCommand(b []byte, slab []Message) (Command, error) {
 	default:
 		d.failf("command tag %d is unknown", tag)
 	}
-	if version == commandVersion2 {
+	switch version {
+	case commandVersion2:
 		d.tokenBuckets(c)
+	case commandVersion3:
+		d.version3(c)
 	}
 	if err := d.finish(); err != nil {
 		return nil, err
@@ -379,7 +386,7 @@ func (e *ExpireEntry) append(dst []byte) []byte {
 }
 
 func (d *decoder) expireEntry(e *ExpireEntry) {
-	e.Kind = ExpireKind(d.enumFrom("expire kind", uint8(ExpireUpdate), uint8(ExpireRemove)))
+	e.Kind = ExpireKind(d.enumFrom("expire kind", uint8(ExpireUpdate), uint8(ExpireAck)))
 	e.Address = d.address("address")
 	e.Change = Change(d.uint64("change"))
 	e.Attempts = d.uint32("attempts")

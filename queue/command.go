@@ -49,6 +49,10 @@ type Message struct {
 	Priority  uint8 // at most MaxPriority; a queue with key order stores 0
 	Headers   []Header
 	Body      []byte
+	// Origin and History come with a message that had another address before: its idempotency key, and its encoded
+	// History. They need LevelEnds, and count towards no limit, so they never cause a refusal.
+	Origin  string
+	History []byte
 }
 
 // Ack finishes messages of a group: apply refuses the command unless Epoch equals the group's.
@@ -108,6 +112,9 @@ const (
 	ExpireExport ExpireKind = 7
 	// ExpireRemove finishes a message that is not dead, and counts it as purged. It needs LevelLimits.
 	ExpireRemove ExpireKind = 8
+	// ExpireAck finishes a dead letter whose handler has succeeded after all, and counts it as acked. It needs
+	// LevelEnds.
+	ExpireAck ExpireKind = 9
 )
 
 // ExpireEntry is decided on one message at one change number; anything else stored means "skipped".
@@ -123,6 +130,11 @@ type ExpireEntry struct {
 	Consumer    string
 	ExportState ExportState
 	Target      uint64
+	// An update or a release stores Losses and UnhandledSince as in RetryState. Attempt, if not nil, joins the message's
+	// history. All three need LevelEnds.
+	Losses         uint8
+	UnhandledSince Stamp
+	Attempt        *Attempt
 }
 
 // ExportState is how far a dead letter's export is. Part of the format; do not renumber.
@@ -142,6 +154,7 @@ type Expire struct {
 	Epoch   Epoch
 	Entries []ExpireEntry // at most MaxHousekeeping
 	Buckets []TokenBucket // as in Ack; with them Entries may be empty
+	Moves   []Move        // stored like Buckets; needs LevelEnds
 }
 
 // Home gives a group to a replica: epoch + 1. Refused unless the group's home and epoch are the expected ones.
@@ -182,6 +195,7 @@ type Retention struct {
 	Schedule     *ScheduleChange  // puts or deletes a schedule; it stands alone, but for OperationID
 	Remove       []Address        // purged like PurgeTo, and before it; needs LevelLimits
 	Unmatched    *UnmatchedChange // recovers or evicts unmatched messages, before all other fields
+	Moves        []Move           // remembered for lookups; needs LevelEnds
 }
 
 func (c *Enqueue) CommandStamp() Stamp   { return c.Stamp }

@@ -81,6 +81,10 @@ func DescribeKey(key []byte) string {
 		return fmt.Sprintf("former-filter group=%d to=@%d", first, last)
 	case kindRecovered:
 		return fmt.Sprintf("recovered @%d group=%d", first, last)
+	case kindHistory:
+		return fmt.Sprintf("history @%d group=%d", first, last)
+	case kindMove:
+		return fmt.Sprintf("move @%d group=%d", first, last)
 	case kindUnseen:
 		return fmt.Sprintf("unseen @%d", last)
 	case kindPriority:
@@ -158,6 +162,10 @@ func describeRecord(kind byte, value []byte) string {
 		return describeFields(decoded((*Schedule).decode, value))
 	case kindTokens:
 		return describeFields(decoded((*TokenBucket).decode, value))
+	case kindHistory:
+		return describeFields(mustDecodeHistory(value))
+	case kindMove:
+		return describeFields(decoded((*moveValue).decode, value))
 	case kindImport:
 		return describeFields(decoded((*importValue).decode, value))
 	}

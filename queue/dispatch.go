@@ -72,8 +72,11 @@ func (p *Publish) Level() (level uint32) {
 
 // levelOf returns the format level below which apply refuses a command.
 func levelOf(c Command) (level uint32) {
+	if HasPasts(c) {
+		return LevelEnds
+	}
 	if hasTokenBuckets(c) {
-		return LevelKeep
+		level = LevelKeep
 	}
 	switch c := c.(type) {
 	case *Enqueue:
@@ -84,8 +87,11 @@ func levelOf(c Command) (level uint32) {
 		level = c.Config.Level()
 	case *Expire:
 		for i := range c.Entries {
-			if c.Entries[i].Kind == ExpireRemove {
-				return LevelLimits
+			switch c.Entries[i].Kind {
+			case ExpireRemove:
+				level = max(level, LevelLimits)
+			case ExpireAck:
+				return LevelEnds
 			}
 		}
 	case *Retention:
@@ -104,10 +110,15 @@ func levelOf(c Command) (level uint32) {
 
 // pairNeedsEnds reports whether only a shard from LevelEnds on can have stored a pair.
 func pairNeedsEnds(key, value []byte) bool {
-	if key[0] == kindGroup {
+	switch key[0] {
+	case kindGroup:
 		return len(value) > 0 && value[0] == groupFormat5
+	case kindRetry:
+		return len(value) > 0 && value[0] == retryFormat3
+	case kindMessage, kindParked:
+		return len(value) > 1 && value[1]&messageHasOrigin != 0
 	}
-	return key[0] == kindFormerFilter || key[0] == kindRecovered
+	return key[0] >= kindFormerFilter && key[0] <= kindMove
 }
 
 // pairNeedsKeep reports whether only a shard from LevelKeep on can have stored a pair.

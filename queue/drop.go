@@ -17,6 +17,7 @@ func (t *tx) dropTo(to Address, purge bool) {
 	}
 	unmatched := t.meta.UnmatchedKept.Total()
 	t.unindexRange(1, to)
+	t.dropHistoriesTo(to)
 	n := t.takeInPlace(to) + t.takeParked(to)
 	c := &t.meta.Counters
 	if purge {

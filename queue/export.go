@@ -49,6 +49,7 @@ func (t *tx) dropDead(g *group, a Address) {
 	if ok {
 		t.dropExportAt(g, a, v)
 		t.b.Delete(appendGroupAddressKey(t.key[:0], kindDead, g.id, a))
+		t.dropHistory(a, g.id)
 		g.c.Dead--
 	}
 }
@@ -88,7 +89,8 @@ func (x *expirer) export(c *ExpireEntry, e *entryState) bool {
 		}
 		d.ExportState, d.Target = ExportExporting, c.Target
 	case c.ExportState == ExportDone && d.ExportState == ExportExporting && d.Target == c.Target:
-		x.exported(c.Address, e)
+		x.g.c.Exported++
+		x.finishDead(c.Address, e)
 		return true
 	case c.ExportState == ExportPending && d.ExportState == ExportExporting && d.Target == c.Target:
 		d.ExportState, d.Target = ExportPending, 0
@@ -103,12 +105,12 @@ func (x *expirer) export(c *ExpireEntry, e *entryState) bool {
 	return true
 }
 
-// exported takes an exported dead letter away.
-func (x *expirer) exported(a Address, e *entryState) {
+// finishDead takes a dead letter away; the caller has counted why.
+func (x *expirer) finishDead(a Address, e *entryState) {
 	x.dropExport(x.g, &e.dead)
 	x.b.Delete(appendGroupAddressKey(x.key[:0], kindDead, x.g.id, a))
+	x.dropHistory(a, x.g.id)
 	x.g.c.Dead--
-	x.g.c.Exported++
 	x.finish(x.g, a)
 	if parked := &x.finisher.parked; parked.has(a) {
 		x.releaseParked(a, parked.value())
@@ -152,7 +154,8 @@ func (s *QueueStateMachine) Exports(id GroupID, from uint64, limit, maxBytes int
 			}
 			d.Message, err = readMessage(a, true, parked.value())
 			check(err)
-			bytes += messageBytes(&d.Message)
+			d.Message.History = wholeHistory(v.snap, &v.meta.history, a, id)
+			bytes += messageBytes(&d.Message) + len(d.Message.History)
 		}
 		list = append(list, d)
 	}

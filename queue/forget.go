@@ -32,7 +32,7 @@ func (k *housekeeper) overdue(now Stamp) bool {
 		return found
 	}
 	return holds(kindDedupAge, k.aged.dedups, now) || holds(kindOpAge, k.aged.operations, now) ||
-		holds(kindTokensAge, k.aged.tokens, now) ||
+		holds(kindTokensAge, k.aged.tokens, now) || k.meta.moves.overdue(now) ||
 		now > producerIdle && holds(kindProducerUse, k.aged.uses, now-producerIdle)
 }
 

@@ -37,7 +37,9 @@ const (
 	kindHold         = 0x1a // group id, hash: the token buckets that have a hold
 	kindFormerFilter = 0x1b // group id, last address
 	kindRecovered    = 0x1c // address, group id
-	kindEnd          = 0x1d // above all keys
+	kindHistory      = 0x1d // address, group id (0: brought from another queue)
+	kindMove         = 0x1e // address, group id (0: all groups)
+	kindEnd          = 0x1f // above all keys
 )
 
 // The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.

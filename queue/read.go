@@ -118,6 +118,10 @@ type StoredMessage struct {
 	Body      []byte
 	// Unmatched says that no group's filter matches the message. Only Search and Browse tell.
 	Unmatched bool
+	// Origin is the idempotency key of a message that had another address before, and else empty. See IDIn.
+	Origin string
+	// History is the encoded History that the message would take along. Only Exports and Search.WithHistory tell.
+	History []byte
 
 	leastLife Stamp // see life.least
 }
@@ -131,7 +135,18 @@ type RetryState struct {
 	Reason    string
 	// RedrivenAt is the time of the last redrive; 0: there was none, or it was applied below LevelLife.
 	RedrivenAt Stamp
+	// Losses counts the leases that have run out together with others, and have therefore used no attempt.
+	Losses uint8
+	// UnhandledSince is since when consumers have been releasing the message because no handler could start it, or 0.
+	UnhandledSince Stamp
 }
+
+// SuspectLosses is the number of losses from which on a message is a suspect, which its home delivers apart from other
+// suspects. One loss says little, because most crashes are not caused by a message.
+const SuspectLosses = 2
+
+// Waits says whether a message that is not leased counts as retrying: it is in its backoff, or is a suspect.
+func (r *RetryState) Waits(now Stamp) bool { return r.NotBefore > now || r.Losses >= SuspectLosses }
 
 // RecordedLease is a lease that apply knows.
 type RecordedLease struct {

@@ -42,6 +42,7 @@ func (e *enqueuer) copyFor(id GroupID, old *StoredMessage, h messageHead) bool {
 	e.b.Set(appendRecoveredKey(e.key[:0], old.Address, id), nil)
 	m.recovered.count++
 	m.returnedTo = e.storeAnew(old, h, recipient{id, ^GroupID(0)})
+	e.movedHere(old.Address, e.group(id).name, m.Last)
 	e.skipFor(m.Last, func(g *group) bool { return g.id != id })
 	return true
 }

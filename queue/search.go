@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 )
 
@@ -24,6 +25,8 @@ type Search struct {
 	Limit, MaxBytes int
 	// Count goes on behind those messages, and only counts.
 	Count bool
+	// WithHistory sets StoredMessage.History, which then counts towards MaxBytes.
+	WithHistory bool
 }
 
 // Found is what one call of Search has met.
@@ -97,7 +100,10 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 		check(err)
 		k.meta.lengthen(&m)
 		m.Unmatched = unmatched.has(a)
-		f.Messages, f.Passed, size = append(f.Messages, m), f.Passed-len(value), size+m.Bytes()
+		if q.WithHistory {
+			m.History = wholeHistory(k.snap, &k.meta.history, a, cmp.Or(q.In, &InGroup{}).ID)
+		}
+		f.Messages, f.Passed, size = append(f.Messages, m), f.Passed-len(value), size+m.Bytes()+len(m.History)
 		if q.In != nil {
 			f.Standings = append(f.Standings, standing)
 		}

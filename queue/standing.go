@@ -28,6 +28,9 @@ type Standing struct {
 	Reason    string // of the last failure
 	NotBefore Stamp  // with StateRetrying
 	Consumer  string // with StateInFlight
+	// Losses and UnhandledSince are as in RetryState.
+	Losses         uint8
+	UnhandledSince Stamp
 }
 
 // InGroup narrows a Search by the standing of messages in a group.
@@ -124,12 +127,13 @@ func (s *stander) standing(a Address, m *candidate) Standing {
 		return Standing{State: StateFinished}
 	}
 	at := Standing{State: StateReady, Attempts: retry.Attempts, Reason: retry.Reason}
+	at.Losses, at.UnhandledSince = retry.Losses, retry.UnhandledSince
 	switch consumer, held := s.holder(a); {
 	case held:
 		at.State, at.Consumer = StateInFlight, consumer
 	case m.head.visibleAt > s.Now:
 		at.State = StateDelayed
-	case retry.NotBefore > s.Now:
+	case retry.Waits(s.Now):
 		at.State, at.NotBefore = StateRetrying, retry.NotBefore
 	}
 	return at

@@ -64,10 +64,11 @@ type Options struct {
 // gone; (11) an unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no
 // other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants; (15) meta counts
 // the entries of the unmatched index, and each has a stored message; (16) token buckets agree with their indexes;
-// (17) meta counts the marks of recovered messages, and each former filter has its group.
+// (17) meta counts the marks of recovered messages, and each former filter has its group; (18) meta counts the
+// histories, and each belongs to a retry state, a dead letter or a stored message; (19) meta counts the moves.
 //
 // Only deleteMessage, takeInPlace, takeParked and removeFinished delete messages. Only finisher.finish,
-// expirer.exported, expirer.remove, finishFor, keepFor and dropFor finish them.
+// expirer.finishDead, expirer.remove, finishFor, keepFor and dropFor finish them.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options
@@ -297,6 +298,8 @@ func (s *QueueStateMachine) apply(w *workspace, index Index, c Command) Result {
 	}
 	if t.imp == nil {
 		t.forget()
+		t.forgetMoves()
+		t.evictHistories()
 	}
 	t.commit()
 	result.Index, result.Clock = index, t.meta.Clock
@@ -366,7 +369,7 @@ func (s *QueueStateMachine) newTx(w *workspace, index Index, c Command) *tx {
 	t := &w.tx
 	t.s, t.index, t.stamp, t.meta, t.tail, t.imp = s, index, c.CommandStamp(), s.meta, s.tail, s.imp
 	t.val, t.counts = s.scratch[:0], w.counts[:0]
-	if e, ok := c.(*Enqueue); ok && !s.needsRoom(e) && !e.returns() {
+	if e, ok := c.(*Enqueue); ok && !s.needsRoom(e) && !e.returns() && !e.bringsPasts() {
 		t.b = s.shard.NewBatch()
 		t.r = s.shard
 	} else {

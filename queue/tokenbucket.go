@@ -96,17 +96,23 @@ func appendTokenBuckets(dst []byte, list []TokenBucket) []byte {
 
 // tokenBuckets reads the end of a command of commandVersion2.
 func (d *decoder) tokenBuckets(c Command) {
-	list, n := tokenBucketsOf(c), d.count("token buckets", MaxTokenBuckets, minTokenBucket)
-	if list == nil || n == 0 {
+	field, list := tokenBucketsOf(c), d.tokenBucketList()
+	if field == nil || list == nil {
 		d.failf("command version %d is for an Ack or Expire with token buckets", commandVersion2)
 		return
 	}
-	*list = make([]TokenBucket, n)
-	for i := range *list {
-		b := &(*list)[i]
-		b.Hash = d.uint64("key hash")
-		d.tokenBucketFields(b)
+	*field = list
+}
+
+func (d *decoder) tokenBucketList() (list []TokenBucket) {
+	if n := d.count("token buckets", MaxTokenBuckets, minTokenBucket); n > 0 {
+		list = make([]TokenBucket, n)
 	}
+	for i := range list {
+		list[i].Hash = d.uint64("key hash")
+		d.tokenBucketFields(&list[i])
+	}
+	return list
 }
 
 func validateTokenBuckets(list []TokenBucket) *code.Error {

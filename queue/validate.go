@@ -251,6 +251,12 @@ func (m *Message) validate() *code.Error {
 	if err := firstRefusal(stampBound("VisibleAt", m.VisibleAt), stampBound("ExpiresAt", m.ExpiresAt)); err != nil {
 		return err
 	}
+	if len(m.Origin) > MaxJobIDBytes {
+		return invalid("Origin has %d bytes, at most %d are allowed", len(m.Origin), MaxJobIDBytes)
+	}
+	if _, err := DecodeHistory(m.History); err != nil {
+		return invalid("History: %v", err)
+	}
 	return validateHeaders(m.Headers)
 }
 
@@ -360,11 +366,11 @@ func (c *Expire) validate() *code.Error {
 			return within(err, "Entries[%d]", i)
 		}
 	}
-	return validateTokenBuckets(c.Buckets)
+	return firstRefusal(validateTokenBuckets(c.Buckets), validateMoves(c.Moves))
 }
 
 func (e *ExpireEntry) validate() *code.Error {
-	if e.Kind < ExpireUpdate || e.Kind > ExpireRemove {
+	if e.Kind < ExpireUpdate || e.Kind > ExpireAck {
 		return invalid("Kind %d is unknown", e.Kind)
 	}
 	if e.ExportState > ExportDone {
@@ -376,7 +382,8 @@ func (e *ExpireEntry) validate() *code.Error {
 	if len(e.Consumer) > MaxNameBytes {
 		return invalid("Consumer has %d bytes, at most %d are allowed", len(e.Consumer), MaxNameBytes)
 	}
-	return firstRefusal(realAddress("Address", e.Address), stampBound("NotBefore", e.NotBefore), stampBound("Deadline", e.Deadline))
+	return firstRefusal(realAddress("Address", e.Address), stampBound("NotBefore", e.NotBefore),
+		stampBound("Deadline", e.Deadline), stampBound("UnhandledSince", e.UnhandledSince), e.Attempt.validate())
 }
 
 func (c *Home) validate() *code.Error {
@@ -393,7 +400,7 @@ func (c *Retention) validate() *code.Error {
 	err := firstRefusal(stampBound("Stamp", c.Stamp), addressBound("ReclaimLine", c.ReclaimLine),
 		addressBound("DropTo", c.DropTo), addressBound("PurgeTo", c.PurgeTo),
 		allReal("Reclaim", c.Reclaim), allReal("Park", c.Park), allReal("Remove", c.Remove),
-		c.Unmatched.validate(len(c.Remove)))
+		c.Unmatched.validate(len(c.Remove)), validateMoves(c.Moves))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ const (
 	metaFormat5    = 5 // in place of both, once filters or schedules have left a trace
 	metaFormat6    = 6 // in place of those, from LevelKeep on
 	metaFormat7    = 7 // from LevelEnds on
+	metaFormat8    = 8 // in its place, while there are histories and once there was a move
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -29,6 +30,7 @@ const (
 	groupFormat4    = 4 // as 3, of a group that has ended a delayed message early
 	groupFormat5    = 5 // as 3, with that fact, and the messages that ended unprocessed
 	retryFormat2    = 2 // with the time of the redrive
+	retryFormat3    = 3 // with that time, the losses, and since when no handler could start the message
 	leaseFormat     = 1
 	leaseFormat2    = 2 // with the time of the hand-out
 	deadFormat      = 1
@@ -169,6 +171,8 @@ type metaValue struct {
 	tokenBuckets                   uint64  // their keys by age, so those of a deleted group too
 	aging                          unmatchedAging
 	recovered                      recoveryMarks
+	history                        historyIndex
+	moves                          moveIndex
 	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address
 	// would walk over every parked message that was deleted since the last compaction.
 	parkedFrom Address
@@ -181,6 +185,8 @@ func (m *metaValue) format() byte {
 		return metaFormat
 	case m.FormatLevel < LevelCollect:
 		return metaFormat2
+	case m.FormatLevel >= LevelEnds && (m.history != historyIndex{} || m.moves != moveIndex{}):
+		return metaFormat8
 	case m.FormatLevel >= LevelEnds:
 		return metaFormat7
 	case m.FormatLevel >= LevelKeep:
@@ -214,6 +220,13 @@ func (m *metaValue) format7() [9]*uint64 {
 		&m.LostWithoutGroup, (*uint64)(&m.LostWithoutGroupAt)}
 }
 
+// format8 does the same for metaFormat8.
+func (m *metaValue) format8() [8]*uint64 {
+	h, x := &m.history, &m.moves
+	return [...]*uint64{&h.charge, &h.brought, (*uint64)(&h.from), (*uint64)(&h.to),
+		&x.count, (*uint64)(&x.from), (*uint64)(&x.due), (*uint64)(&x.forgottenTo)}
+}
+
 func (m *metaValue) encode(dst []byte) []byte {
 	format := m.format()
 	dst = append(dst, format)
@@ -244,6 +257,11 @@ func (m *metaValue) encode(dst []byte) []byte {
 			dst = putUint(dst, *n)
 		}
 	}
+	if format >= metaFormat8 {
+		for _, n := range m.format8() {
+			dst = putUint(dst, *n)
+		}
+	}
 	dst = putUint(dst, uint64(m.Applied))
 	dst = putUint(dst, uint64(m.Clock))
 	dst = putUint(dst, uint64(m.Last))
@@ -264,7 +282,7 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	format := formatUpTo(b, metaFormat7)
+	format := formatUpTo(b, metaFormat8)
 	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
@@ -293,6 +311,11 @@ func (m *metaValue) decode(b []byte) error {
 	}
 	if format >= metaFormat7 {
 		for _, n := range m.format7() {
+			*n = r.uint()
+		}
+	}
+	if format >= metaFormat8 {
+		for _, n := range m.format8() {
 			*n = r.uint()
 		}
 	}
@@ -337,6 +360,7 @@ const (
 	messageStraggler = 1 << 1 // parked because it held the reclaim line
 	messageDied      = 1 << 2 // parked because it became a dead letter
 	messageReturned  = 1 << 3 // a recipient follows the producer; never set in messageHead.flags
+	messageHasOrigin = 1 << 4 // an origin follows that; never set in messageHead.flags
 )
 
 // messageHead is a message value without its headers and body.
@@ -350,12 +374,14 @@ type messageHead struct {
 	producer  Producer
 	seq       Seq
 	recipient recipient
+	origin    []byte
 	key       []byte
 	ofSQS     bool // set by read, from the first header
 }
 
 func (h *messageHead) put(dst []byte) []byte {
-	dst = append(dst, messageFormat, h.flags|flagIf(h.recipient.group != 0, messageReturned), h.priority)
+	flags := h.flags | flagIf(h.recipient.group != 0, messageReturned) | flagIf(len(h.origin) > 0, messageHasOrigin)
+	dst = append(dst, messageFormat, flags, h.priority)
 	dst = putUint(dst, h.size)
 	dst = putUint(dst, uint64(h.stamp))
 	dst = putUint(dst, uint64(h.visibleAt))
@@ -368,6 +394,9 @@ func (h *messageHead) put(dst []byte) []byte {
 	}
 	if h.recipient.group != 0 {
 		dst = putUint(putUint(dst, uint64(h.recipient.group)), uint64(h.recipient.othersBelow))
+	}
+	if len(h.origin) > 0 {
+		dst = putBytes(dst, h.origin)
 	}
 	return putBytes(dst, h.key)
 }
@@ -396,6 +425,12 @@ func (h *messageHead) read(b []byte) (valueReader, error) {
 	if h.flags&messageReturned != 0 {
 		h.flags &^= messageReturned
 		if h.recipient = (recipient{GroupID(r.uint()), GroupID(r.uint())}); h.recipient.group == 0 {
+			r.fail()
+		}
+	}
+	if h.flags&messageHasOrigin != 0 {
+		h.flags &^= messageHasOrigin
+		if h.origin = r.bytes(); len(h.origin) == 0 || len(h.origin) > MaxJobIDBytes {
 			r.fail()
 		}
 	}
@@ -463,7 +498,7 @@ func readMessage(a Address, parked bool, value []byte) (StoredMessage, error) {
 		return StoredMessage{}, err
 	}
 	m := StoredMessage{Address: a, Stamp: h.stamp, VisibleAt: h.visibleAt, ExpiresAt: h.expiresAt,
-		Producer: h.producer, Seq: h.seq, Parked: parked, Key: h.key, Priority: h.priority}
+		Producer: h.producer, Seq: h.seq, Parked: parked, Key: h.key, Priority: h.priority, Origin: string(h.origin)}
 	if len(m.Key) == 0 {
 		m.Key = nil
 	}
@@ -591,11 +626,23 @@ type retryValue struct {
 	firstFailure Stamp
 }
 
+func (v *retryValue) format() byte {
+	switch {
+	case v.Losses != 0 || v.UnhandledSince != 0:
+		return retryFormat3
+	case v.RedrivenAt != 0:
+		return retryFormat2
+	}
+	return retryFormat
+}
+
 func (v *retryValue) encode(dst []byte) []byte {
-	if v.RedrivenAt == 0 {
-		dst = append(dst, retryFormat)
-	} else {
-		dst = putUint(append(dst, retryFormat2), uint64(v.RedrivenAt))
+	format := v.format()
+	if dst = append(dst, format); format >= retryFormat2 {
+		dst = putUint(dst, uint64(v.RedrivenAt))
+	}
+	if format >= retryFormat3 {
+		dst = putUint(append(dst, v.Losses), uint64(v.UnhandledSince))
 	}
 	dst = putUint(dst, uint64(v.Change))
 	dst = putUint(dst, uint64(v.Round))
@@ -606,15 +653,20 @@ func (v *retryValue) encode(dst []byte) []byte {
 }
 
 func (v *retryValue) decode(b []byte) error {
-	format := formatOf(b, retryFormat, retryFormat2)
+	*v = retryValue{}
+	format := formatUpTo(b, retryFormat3)
 	r, err := readValue("retry", format, b)
 	if err != nil {
 		return err
 	}
-	if format == retryFormat2 {
-		if v.RedrivenAt = Stamp(r.uint()); v.RedrivenAt == 0 {
-			r.fail() // one value has one encoding
-		}
+	if format >= retryFormat2 {
+		v.RedrivenAt = Stamp(r.uint())
+	}
+	if format >= retryFormat3 {
+		v.Losses, v.UnhandledSince = r.byte(), Stamp(r.uint())
+	}
+	if format != v.format() {
+		r.fail() // one value has one encoding
 	}
 	v.Change, v.Round, v.Attempts = Change(r.uint()), uint32(r.uint()), uint32(r.uint())
 	v.NotBefore, v.firstFailure = Stamp(r.uint()), Stamp(r.uint())

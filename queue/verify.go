@@ -39,7 +39,7 @@ var keyShapes = [256]struct{ least, most int }{
 	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1}, kindUnseen: {9, 9}, kindPriority: {10, 10},
 	kindSchedule: {2, 1 + MaxNameBytes}, kindUnmatched: {9, 9},
 	kindTokens: {17, 17}, kindTokensAge: {25, 25}, kindHold: {17, 17},
-	kindFormerFilter: {17, 17}, kindRecovered: {17, 17},
+	kindFormerFilter: {17, 17}, kindRecovered: {17, 17}, kindHistory: {17, 17}, kindMove: {17, 17},
 }
 
 func verifyValue(key, value []byte) error {
@@ -87,6 +87,13 @@ func verifyValue(key, value []byte) error {
 		return new(unmatchedEntry).decode(value)
 	case kindFormerFilter:
 		return new(formerFilter).decode(value)
+	case kindHistory:
+		if _, err := DecodeHistory(value); err != nil || len(value) == 0 {
+			return corruptf("history % x does not parse", clipBytes(value))
+		}
+		return nil
+	case kindMove:
+		return new(moveValue).decode(value)
 	case kindTokens:
 		return new(TokenBucket).decode(value)
 	case kindPriority:
