@@ -18,6 +18,9 @@ type AckOptions struct {
 	AcrossHomes bool
 	// LiveLease refuses a lease that this home knows to have run out or been given back: UnknownDelivery.
 	LiveLease bool
+	// Late is AcrossHomes for a handler's success. It also honours the receipt if somebody has had the message since,
+	// and if the message is a dead letter that has not begun to move. It excludes LiveLease.
+	Late bool
 }
 
 // AckWith is Ack with options. With AcrossHomes or LiveLease, the ack of a finished message is OK and Already, whoever
@@ -26,15 +29,18 @@ type AckOptions struct {
 func (k *Keeper) AckWith(ctx context.Context, group string, receipts []string, o AckOptions) ([]ItemResult, error) {
 	receipt := func(i int) string { return receipts[i] }
 	do := func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) { return l.ackWith(r, o, by, at) }
-	if !o.AcrossHomes && !o.LiveLease {
+	if !o.AcrossHomes && !o.LiveLease && !o.Late {
 		return k.settle(ctx, group, len(receipts), receipt, do)
 	}
-	s := &settlement{ack: true, across: o.AcrossHomes}
+	s := &settlement{ack: true, across: o.AcrossHomes || o.Late, late: o.Late}
 	return k.settleAs(ctx, s, group, len(receipts), receipt, do)
 }
 
 // ackWith is ack with options.
 func (l *Ledger) ackWith(r Receipt, o AckOptions, by ref, at moment) (code.Code, error) {
+	if o.Late {
+		return l.ackLate(r, o.Patient, by, at)
+	}
 	e := l.named(r)
 	switch {
 	case e == nil && o.AcrossHomes && r.Lease.Epoch < l.epoch:
@@ -110,6 +116,8 @@ type settlement struct {
 	across bool
 	// reinstates makes the call wait while the run-out of one of its leases is being recorded.
 	reinstates bool
+	// late makes the call wait while the end of any lease of its messages is being recorded.
+	late bool
 
 	own       []bool        // by item: the receipt is of this group, since the last recovery
 	foreign   []bool        // by item: the receipt is of an earlier epoch, and the ledger did not know its lease
@@ -120,7 +128,10 @@ type settlement struct {
 // arrive notes what the group knows of the receipts. An ack across homes first waits for the ledger.
 func (s *settlement) arrive(ctx context.Context, g *group, rs []Receipt) error {
 	earlier := func(r Receipt) bool { return g.owns(r) && r.Lease.Epoch <= g.info.Epoch }
-	ready := func() bool { return g.led != nil && !(s.reinstates && slices.ContainsFunc(rs, g.led.runningOut)) }
+	ready := func() bool {
+		return g.led != nil && !(s.reinstates && slices.ContainsFunc(rs, g.led.runningOut)) &&
+			!(s.late && slices.ContainsFunc(rs, g.led.isEnding))
+	}
 	if s.across && !ready() && slices.ContainsFunc(rs, earlier) {
 		err := g.awaitOr(ctx, true, func() (bool, error) { return ready() && !g.moving, g.enter() })
 		if err != nil {

@@ -21,7 +21,7 @@ type Act uint8
 
 // The acts. ActRemove needs a shard at queue.LevelLimits.
 const (
-	ActRetry  Act = iota + 1 // ends a backoff or a lease; the count of failures stays
+	ActRetry  Act = iota + 1 // ends a backoff or a lease, and clears a suspect; the count of failures stays
 	ActRemove                // finishes the message for the group
 	ActBury                  // makes a dead letter
 )
@@ -159,7 +159,7 @@ func (l *Ledger) act(a *acting, at moment) (open bool, _ error) {
 		return true, err
 	}
 	for i := range page {
-		if d := &page[i]; a.Act != ActRetry || d.Retry.NotBefore > at.stamp {
+		if d := &page[i]; a.Act != ActRetry || d.Retry.Waits(at.stamp) {
 			l.admit(d, l.unscanned(d), at.now, at.stamp)
 		}
 	}
@@ -179,7 +179,7 @@ func (l *Ledger) act(a *acting, at moment) (open bool, _ error) {
 		case e.live && (!a.TakeHeld || a.Consumer != "" && a.Consumer != e.consumer.name):
 			a.out[i].Held, a.out[i].Holder = true, e.consumer.name
 			by.resolve(plain(code.Skipped))
-		case a.Act == ActRetry && !e.live && e.notBefore <= at.stamp:
+		case a.Act == ActRetry && !e.live && e.notBefore <= at.stamp && !e.isSuspect():
 			by.resolve(plain(code.Skipped))
 		default:
 			if closes {

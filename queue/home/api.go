@@ -112,6 +112,8 @@ type ReceiveRequest struct {
 	KeepTurn bool
 	// OnePerKey takes one message of each key, even in a group with key batches.
 	OnePerKey bool
+	// CountExpiry makes each lease of this receive use an attempt if it runs out at this home, even together with others.
+	CountExpiry bool
 	// MaxPerKey bounds each key batch; 0 is no bound.
 	MaxPerKey int
 	// Conclusive makes an empty answer mean that nothing is ready. Without a Wait the receive waits out a new home's
@@ -156,12 +158,16 @@ type NackItem struct {
 	Delay    time.Duration
 	HasDelay bool
 	Reason   string
+	// Detail goes into the message's history; see queue.CutDetail. Worker stands there for a consumer without a name.
+	Detail, Worker string
 }
 
 // RejectItem makes one message a dead letter now.
 type RejectItem struct {
 	Receipt string
 	Reason  string
+	// Detail and Worker are as in NackItem.
+	Detail, Worker string
 }
 
 // ExtendItem sets a lease's deadline to Lease from now: 0 to MaxLease, and not beyond MaxLease from the hand-out.

@@ -39,11 +39,14 @@ func delayMs(p *queue.GroupConfig, attempts uint32) uint64 {
 }
 
 // cutReason keeps a reason within MaxReason bytes of valid text.
-func cutReason(s string) string {
-	if len(s) <= MaxReason {
+func cutReason(s string) string { return cutText(s, MaxReason) }
+
+// cutText cuts a text that is longer than limit bytes at a character boundary.
+func cutText(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	s = s[:MaxReason]
+	s = s[:limit]
 	for len(s) > 0 {
 		if r, n := utf8.DecodeLastRuneInString(s); r != utf8.RuneError || n != 1 {
 			return s

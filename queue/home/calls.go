@@ -61,7 +61,7 @@ func (k *Keeper) Release(ctx context.Context, group string, receipts []string) (
 func (k *Keeper) Reject(ctx context.Context, group string, items []RejectItem) ([]ItemResult, error) {
 	return k.settle(ctx, group, len(items), func(i int) string { return items[i].Receipt },
 		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) {
-			return l.reject(r, items[by.i].Reason, by, at.now), nil
+			return l.reject(r, items[by.i], by, at.now, at.stamp), nil
 		})
 }
 

@@ -13,6 +13,7 @@ import (
 func (l *Ledger) Check() error {
 	live, blocked := 0, 0
 	held := map[*consumer]int{}
+	var lost suspects
 	for a, e := range l.tracked {
 		if err := l.checkEntry(a, e); err != nil {
 			return err
@@ -20,6 +21,7 @@ func (l *Ledger) Check() error {
 		if e.live {
 			live++
 			held[e.consumer]++
+			lost.count(e, 1)
 		}
 		if e.place == placeBlocked {
 			blocked++
@@ -27,6 +29,9 @@ func (l *Ledger) Check() error {
 	}
 	if live != l.leased || blocked != l.blocked {
 		return fmt.Errorf("%d live leases and %d blocked are counted as %d and %d", live, blocked, l.leased, l.blocked)
+	}
+	if lost.out != l.suspects.out {
+		return fmt.Errorf("the leases by losses are %v, counted as %v", lost.out, l.suspects.out)
 	}
 	for name, c := range l.holders {
 		if c.held != held[c] || c.name != name {
@@ -59,11 +64,13 @@ func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
 		return fail("leased without a name or a known consumer")
 	case e.place == placeTimed && !l.levelOf(e).timed.holds(e):
 		return fail("not in its level's heap by not-before")
+	case e.place == placeSuspect && (!e.isSuspect() || !l.suspects.heapOf(e).holds(e)):
+		return fail("not in its heap of suspects")
 	case e.place == placeLeased && !l.leases.holds(e):
 		return fail("not in the heap of deadlines")
 	case e.place == placeClosed && (!l.closed.holds(e) || e.chain == nil):
 		return fail("not in the heap of closed keys, or without a key")
-	case (e.place == placeFresh || e.place == placeTimed || e.place == placeClosed) && !l.mayGo(e):
+	case e.isQueued() && !l.mayGo(e):
 		return fail("ready, and its key does not let it go")
 	case e.live && (e.nacked || !e.had):
 		return fail("leased, and nacked or never had")

@@ -43,7 +43,8 @@ type Claimed struct {
 	// Dead counts the messages that had no attempt left: they are dead letters.
 	Dead int
 	// Skipped counts those that were settled or purged in the same moment, for which the claimer had no room any more, or
-	// whose group was being moved: these are ready at its new home, and have counted an attempt.
+	// whose group was being moved: these are ready at its new home, and have counted an attempt. It also counts those
+	// that were spared their last attempt, which come again after their backoff.
 	Skipped int
 }
 
@@ -129,7 +130,7 @@ func (g *group) beginClaim(ctx context.Context, req *ClaimRequest) (*call, []*op
 	c := newCall(len(idle))
 	ops := make([]*op, len(idle))
 	for i, e := range idle {
-		ops[i] = l.claim(e, t, now)
+		ops[i] = l.claim(e, t, now, stamp)
 		ops[i].join(ref{c, i})
 	}
 	g.pump()
@@ -145,6 +146,8 @@ func (g *group) claimed(ctx context.Context, led *Ledger, ops []*op, results []I
 		switch {
 		case res.Dead:
 			out.Dead++
+		case res.Code == code.OK && ops[i].claim == nil:
+			out.Skipped++
 		case res.Code == code.OK:
 			out.Deliveries = append(out.Deliveries, ops[i].claim.got)
 		case res.Code == code.Skipped || res.Code == code.UnknownMessage || res.Code == code.ConsumerLimit:
@@ -293,15 +296,21 @@ func (l *Ledger) mayReplace(t take, idle []*entry) bool {
 	return held == a.held
 }
 
-// claim begins to take a message from its holder. Without an attempt left it becomes a dead letter.
-func (l *Ledger) claim(e *entry, t take, now time.Duration) *op {
+// claim begins to take a message from its holder. Without an attempt left it becomes a dead letter, unless
+// another message may have stopped the holder: the lease is then lost, as if it had run out.
+func (l *Ledger) claim(e *entry, t take, now time.Duration, stamp queue.Stamp) *op {
 	from := e.consumer.name
 	var o *op
-	if attempts := e.failures(); l.exhausts(attempts) {
-		o = l.decide(e, queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: attempts, Reason: claimReason}, now)
-	} else {
-		o = l.decide(e, queue.ExpireEntry{Kind: queue.ExpireClaim}, now)
+	attempt := l.attempt(e, failure{outcome: queue.OutcomeExpired, reason: claimReason}, now, stamp)
+	switch attempts := e.failures(); {
+	case !l.exhausts(attempts):
+		o = l.decide(e, queue.ExpireEntry{Kind: queue.ExpireClaim, Attempt: attempt}, now)
 		o.claim = &claimant{take: t}
+	case l.isLost(e):
+		o = l.lose(e, claimReason, now, stamp)
+	default:
+		dead := queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: attempts, Reason: claimReason, Attempt: attempt}
+		o = l.decide(e, dead, now)
 	}
 	if l.cfg.SingleActiveConsumer && from != t.consumer {
 		l.claims = append(l.claims, o)

@@ -153,7 +153,9 @@ func (d *desk) release(ds []Delivery, o ReleaseOptions) {
 }
 
 func (d *desk) reject(ds []Delivery) {
-	d.settle(ds, func(r Receipt, by ref) code.Code { return d.led.reject(r, "no", by, d.now) })
+	d.settle(ds, func(r Receipt, by ref) code.Code {
+		return d.led.reject(r, RejectItem{Reason: "no"}, by, d.now, d.stamp())
+	})
 }
 
 func (d *desk) redriveAll() {

@@ -18,6 +18,7 @@ const (
 	placeBusy                 // an ack or Expire entry is unresolved: in no heap
 	placeAside                // ready, and of a noisy or closed key
 	placeClosed               // the ready head of a closed key, in the heap by the time at which the key opens
+	placeSuspect              // a ready suspect that may not go yet: see suspects.go
 )
 
 // entry is one unfinished message that the ledger has to remember: read ahead, retrying, leased, behind the head of
@@ -45,6 +46,13 @@ type entry struct {
 	paid      bool // its lease has spent tokens
 	priority  uint8
 
+	losses         uint8 // as in queue.RetryState; it does not change during a lease
+	isolated       bool  // its lease began as that of an isolated suspect
+	follows        bool  // it was leased behind an earlier message of its key
+	countsExpiry   bool  // see ReceiveRequest.CountExpiry
+	finished       bool  // a late ack has finished it, and only its lease goes on
+	unhandledSince queue.Stamp
+
 	lease    queue.LeaseName // the present lease, or the last one if it failed and nobody has had the message since
 	deadline time.Duration   // of the lease; in placeClosed, when its key opens
 	handed   time.Duration
@@ -70,8 +78,13 @@ func (e *entry) resolved() bool { return e.ack == nil && e.exp == nil && e.rec =
 
 // isReady says whether only the limits and other messages stand before an entry's hand-out.
 func (e *entry) isReady(stamp queue.Stamp) bool {
-	return e.place == placeFresh || e.place == placeAside || e.place == placeClosed ||
+	return e.place == placeFresh || e.place == placeAside || e.place == placeClosed || e.place == placeSuspect ||
 		e.place == placeTimed && e.notBefore <= stamp
+}
+
+// isQueued says whether an entry is in a structure from which it can be picked once its time has come.
+func (e *entry) isQueued() bool {
+	return e.place == placeFresh || e.place == placeTimed || e.place == placeClosed || e.place == placeSuspect
 }
 
 // overdue says whether the time of a live lease is over, also by an extend that is being recorded.

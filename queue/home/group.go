@@ -61,6 +61,7 @@ func (g *group) pump() {
 		return
 	}
 	if g.led != nil {
+		g.placePermit()
 		g.renewIfRevived()
 		g.led.unread = false // unless this round's picks say so again
 		if g.led.prompt() {
@@ -89,7 +90,7 @@ func (g *group) pump() {
 		l.recordDue(now, stamp)
 		g.flush(l, now, stamp)
 		g.spreadHold(now)
-		again = min(again, g.serveTokens(now))
+		again = min(again, g.serveTokens(now), g.tendPermit(now))
 		again = min(again, g.refuseStarved(now), l.nextEvent(served.now, served.stamp, g.waiters.n > 0))
 		l.peak = max(l.peak, l.weight())
 		l.share.report(l.leased, l.weight(), g.starved())

@@ -15,6 +15,7 @@ type take struct {
 	strict        bool // of a claim: maxBytes holds for the first message too
 	keepTurn      bool
 	onePerKey     bool
+	countExpiry   bool
 	maxPerKey     int           // 0: no bound
 	memory        ReceiveMemory // may be nil
 	// clock is the shard's, read before any message. Messages that are due later stay (dueclock.go). 0: no bound.
@@ -240,6 +241,7 @@ func (l *Ledger) lend(e *entry, m queue.StoredMessage, t take, now time.Duration
 		e.chain.served = l.levelOf(e).scan
 	}
 	l.hold(e, t.consumer, now)
+	e.isolated, e.follows, e.countsExpiry = e.losses >= isolatedLosses, e.prev != nil, t.countExpiry
 	l.leases.push(e)
 	l.ages.add(e)
 	l.counters.handed++
@@ -261,7 +263,7 @@ func (l *Ledger) undo(ds []Delivery, now time.Duration) {
 		if l.refund(e, now); l.unrecorded(e) {
 			l.giveBack(e, 0)
 		} else {
-			l.decide(e, queue.ExpireEntry{Kind: queue.ExpireRelease, Attempts: e.attempts}, now).own = true
+			l.decide(e, e.release(), now).own = true
 		}
 	}
 }
@@ -285,19 +287,33 @@ const ranOut = "lease ran out"
 // runOut starts to record the leases whose time is over; not while this host's clock is refused (stamp 0), since their
 // backoff could not be made absolute.
 //
-// An overdue lease counts an attempt, unless its ack arrives first. The backoff counts from the lease's end, even if
-// the home notices later.
+// An overdue lease counts an attempt, unless its ack arrives first or it is lost (suspects.go). The backoff counts from
+// the lease's end, even if the home notices later.
 func (l *Ledger) runOut(now time.Duration, stamp queue.Stamp) {
 	if stamp == 0 {
 		return
 	}
 	for e := l.leases.peek(); e != nil && e.deadline <= now; e = l.leases.peek() {
+		if e.finished {
+			l.drop(e)
+			continue
+		}
 		if e.unseen {
+			l.suspects.lostAt = now
 			l.lapse(e, now)
 			continue
 		}
 		// The backoff counts from the end of the lease, also if the home was suspended then.
-		o := l.fail(e, ranOut, nil, now, stampBefore(stamp, now-e.deadline))
+		end := stampBefore(stamp, now-e.deadline)
+		var o *op
+		if l.isLost(e) {
+			o = l.lose(e, ranOut, now, end)
+		} else {
+			o = l.fail(e, failure{outcome: queue.OutcomeExpired, reason: ranOut}, nil, now, end)
+		}
+		if !l.countsAsSQS && l.keepsHistory() {
+			l.suspects.noteLoss(e, ms(uint64(o.expire.NotBefore-min(o.expire.NotBefore, end))), now)
+		}
 		if o.runOut = true; l.prompt() && o.expire.NotBefore <= stamp {
 			l.awaited.add(o)
 		}
@@ -306,19 +322,24 @@ func (l *Ledger) runOut(now time.Duration, stamp queue.Stamp) {
 
 // fail decides a failure of a leased message: it comes again after the group's backoff, or delay if that is not
 // nil; the last attempt makes it a dead letter, or leaves it spent, without a backoff.
-func (l *Ledger) fail(e *entry, reason string, delay *time.Duration, now time.Duration, stamp queue.Stamp) *op {
-	attempts := e.leaseAttempt()
-	if l.exhausts(attempts) && !l.cfg.DeadAtReceive {
-		return l.decide(e, queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: attempts, Reason: reason}, now)
+func (l *Ledger) fail(e *entry, f failure, delay *time.Duration, now time.Duration, stamp queue.Stamp) *op {
+	x := queue.ExpireEntry{
+		Kind: queue.ExpireDead, Attempts: e.leaseAttempt(), Reason: f.reason, Attempt: l.attempt(e, f, now, stamp),
 	}
-	notBefore := stamp
+	if l.exhausts(x.Attempts) && !l.cfg.DeadAtReceive {
+		return l.decide(e, x, now)
+	}
+	x.Kind, x.NotBefore = queue.ExpireUpdate, stamp
 	switch {
 	case delay != nil:
-		notBefore = stampAfter(stamp, *delay)
-	case !l.exhausts(attempts):
-		notBefore += queue.Stamp(backoffMs(&l.cfg, attempts, l.random()))
+		x.NotBefore = stampAfter(stamp, *delay)
+	case !l.exhausts(x.Attempts):
+		x.NotBefore += queue.Stamp(backoffMs(&l.cfg, x.Attempts, l.random()))
 	}
-	return l.decide(e, queue.ExpireEntry{Kind: queue.ExpireUpdate, Attempts: attempts, NotBefore: notBefore, Reason: reason}, now)
+	if f.outcome == queue.OutcomeExpired { // After a nack the message is no suspect, because its consumer has survived.
+		x.Losses = e.losses
+	}
+	return l.decide(e, x, now)
 }
 
 // decide makes the one unresolved Expire entry of a message. While its lease is being recorded the entry waits for

@@ -139,6 +139,21 @@ func (l *Ledger) liftHolds(keys []flowKey, now time.Duration) {
 	}
 }
 
+// RefillKey fills the token bucket of a key, and says whether it lacked tokens. Errors are those of Act.
+func (k *Keeper) RefillKey(ctx context.Context, name string, key []byte) (refilled bool, err error) {
+	err = k.withLedger(ctx, name, func(g *group) error {
+		t, flow, now := &g.led.limits, flowKeyOf(key), k.o.Boot()
+		if flow == 0 || t.keyPace.interval == 0 {
+			return nil
+		}
+		t.store.follow(moment{now, k.o.Stamp()})
+		t.change(flow, t.savesKeys(), now, func(b *bucket) { refilled, b.fullAt = b.fullAt > now, now })
+		g.led.reopen(never)
+		return g.saveLimits(ctx, flow)
+	})
+	return refilled, err
+}
+
 // withLedger calls f under the group's lock, once this process serves the group.
 func (k *Keeper) withLedger(ctx context.Context, name string, f func(*group) error) error {
 	g, err := k.group(name)

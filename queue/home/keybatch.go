@@ -37,8 +37,9 @@ func (l *Ledger) hadItsTurn(head *entry) bool {
 }
 
 // follower takes the next message of last's key, if that may go along. A buried message takes only spent ones along.
+// A suspect is never part of a batch.
 func (l *Ledger) follower(last *entry, now time.Duration, stamp queue.Stamp) (*entry, error) {
-	if last.live && l.keyRoom(last.flow, last.chain, now) == 0 {
+	if last.isSuspect() || last.live && l.keyRoom(last.flow, last.chain, now) == 0 {
 		return nil, nil
 	}
 	for last.next == nil || last.next.unmet {
@@ -47,7 +48,7 @@ func (l *Ledger) follower(last *entry, now time.Duration, stamp queue.Stamp) (*e
 		}
 	}
 	e := last.next
-	if e.place != placeBlocked || e.wake() > stamp || !last.live && !l.spent(e) {
+	if e.place != placeBlocked || e.wake() > stamp || e.isSuspect() || !last.live && !l.spent(e) {
 		return nil, nil
 	}
 	l.lift(e)

@@ -79,6 +79,8 @@ type Ledger struct {
 	// orderChecked says that keyed was compared with the options that the first message was stored under.
 	orderChecked bool
 	gone         bool // its epoch has ended
+	atLevelEnds  bool // see keepsHistory
+	countsAsSQS  bool
 
 	// doubtful: an ack that was refused for a dead letter may be applied yet, and would finish the message if it were redriven before.
 	// So no redrive begins under this epoch.
@@ -98,6 +100,8 @@ type Ledger struct {
 	line       tokenLine // in partition 0
 	spread     holdSpread
 	series     actSeries
+	suspects   suspects
+	grantor    grantor   // in partition 0
 	closed     entryHeap // heads of closed keys, by the time at which the key opens
 	leases     entryHeap // by deadline
 	ages       ages      // of leases: those without a record
@@ -145,6 +149,8 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 		leases: entryHeap{less: byDeadline, place: placeLeased},
 		levels: levels{first: max(g.Floor, g.Start) + 1},
 		limits: newLimiter(g.Config.Limits, o.Partitions, now),
+
+		suspects: newSuspects(), grantor: grantor{openAt: now + permitLife}, countsAsSQS: countsAsSQS(&g),
 	}
 	l.levels.at(0)
 	l.disorderSeen, l.delayedSeen = m.disorder.Load(), l.delayedMark()
@@ -198,6 +204,7 @@ func policy(c queue.GroupConfig) queue.GroupConfig {
 // configure takes a changed configuration; the epoch is the same. An error is one of the state's reads.
 func (l *Ledger) configure(g queue.GroupInfo, now time.Duration) error {
 	was := l.cfg
+	l.countsAsSQS = countsAsSQS(&g)
 	if l.cfg = policy(g.Config); l.cfg.KeyBatches != was.KeyBatches {
 		for _, c := range l.chains {
 			l.review(c)
@@ -251,6 +258,7 @@ func (l *Ledger) track(d *queue.Deliverable, stamp queue.Stamp) *entry {
 		address: d.Address, change: d.Retry.Change, round: d.Retry.Round, attempts: d.Retry.Attempts,
 		notBefore: max(d.Retry.NotBefore, d.VisibleAt), reason: d.Retry.Reason, place: placeBusy,
 		expiresAt: d.ExpiresAt, delayed: d.Delayed(), flow: flowKeyOf(d.Key),
+		losses: min(d.Retry.Losses, isolatedLosses), unhandledSince: d.Retry.UnhandledSince,
 		priority: l.levels.at(l.priorityOf(d.Priority)).priority,
 	}
 	if e.notBefore <= stamp && !d.HasRetry {
@@ -281,6 +289,7 @@ func (l *Ledger) honour(e *entry, r queue.RecordedLease, now time.Duration, stam
 		e.handed = now - ms(uint64(stamp-r.Begun))
 	}
 	l.hold(e, r.Consumer, now)
+	e.isolated, e.follows = e.losses >= isolatedLosses, e.prev != nil
 	if l.cfg.SingleActiveConsumer && l.active == nil {
 		l.active = e.consumer
 	}
@@ -315,6 +324,8 @@ func (l *Ledger) lift(e *entry) {
 		l.levelOf(e).timed.remove(e)
 	case placeClosed:
 		l.closed.remove(e)
+	case placeSuspect:
+		l.suspects.heapOf(e).remove(e)
 	case placeLeased:
 		l.leases.remove(e)
 		if l.ages.holds(e) {
@@ -370,6 +381,7 @@ func (l *Ledger) hold(e *entry, name string, now time.Duration) {
 	c.held++
 	e.consumer, e.live, e.had, e.nacked, e.counted = c, true, true, false, false
 	l.leased++
+	l.suspects.count(e, 1)
 	l.countOut(e, 1)
 	if l.flows != nil {
 		l.flows.begin(e, l.levelOf(e))
@@ -381,8 +393,9 @@ func (l *Ledger) unhold(e *entry) {
 	if !e.live {
 		return
 	}
-	e.live, e.paid = false, false
+	e.live, e.paid, e.isolated = false, false, false
 	l.leased--
+	l.suspects.count(e, -1)
 	e.consumer.held--
 	l.forgetIdle(e.consumer)
 	e.consumer = nil

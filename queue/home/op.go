@@ -26,6 +26,8 @@ const (
 	// maxPipeline bounds the commands of one kind that a group has in flight: behind a slow quorum the next ones
 	// grow instead.
 	maxPipeline = 16
+	// maxDetails bounds the failures with a detail in one command, and so that command's size to about 1 MiB.
+	maxDetails = 128
 	// firstHold and maxHold bound the pause before a command that could not be queued is tried again.
 	firstHold = 20 * time.Millisecond
 	maxHold   = time.Second
@@ -40,6 +42,7 @@ type op struct {
 	runOut   bool              // decided by the ledger: the lease ran out
 	own      bool              // decided by the ledger: nobody needs to wait for it
 	patient  bool              // an ack that may wait for others, and goes on without its caller
+	keepsKey bool              // a late ack of a message with a key, which another consumer holds
 	canceled bool
 	extends  bool          // of a record: a consumer asked for it, at asked
 	deadline time.Duration // of a record: the lease's
@@ -197,13 +200,26 @@ func (b *batcher) take(now time.Duration) *batch {
 // wholeCalls is how many of the waiting ops go into the next command. The ops of one call stay together if they fit:
 // two commands may commit in either order, and the acks of a key batch must not overtake each other.
 func (b *batcher) wholeCalls() int {
-	most := queue.MaxHousekeeping
-	if len(b.waiting) <= most {
-		return len(b.waiting)
+	most := b.fitting()
+	if len(b.waiting) == most {
+		return most
 	}
 	for n := most; n > 0; n-- {
 		if x, y := b.waiting[n-1].refs, b.waiting[n].refs; len(x) == 0 || len(y) == 0 || x[0].c != y[0].c {
 			return n
+		}
+	}
+	return most
+}
+
+// fitting is how many of the waiting ops one command can carry.
+func (b *batcher) fitting() int {
+	most, details := min(len(b.waiting), queue.MaxHousekeeping), 0
+	for i, o := range b.waiting[:most] {
+		if a := o.expire.Attempt; a != nil && a.Detail != "" {
+			if details++; details > maxDetails {
+				return i
+			}
 		}
 	}
 	return most

@@ -112,7 +112,7 @@ func (l *Ledger) review(c *chain) {
 	case h.place == placeBlocked && l.mayGo(h):
 		l.blocked--
 		l.levelOf(h).timed.push(h)
-	case (h.place == placeTimed || h.place == placeFresh || h.place == placeClosed) && !l.mayGo(h):
+	case h.isQueued() && !l.mayGo(h):
 		l.lift(h)
 		l.block(h)
 	}

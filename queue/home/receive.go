@@ -129,6 +129,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 		take: take{
 			max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer,
 			keepTurn: req.KeepTurn, onePerKey: req.OnePerKey, maxPerKey: req.MaxPerKey, memory: req.Memory,
+			countExpiry: req.CountExpiry,
 		},
 	}
 	if w.take.maxBytes == 0 {

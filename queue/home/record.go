@@ -93,6 +93,11 @@ func (l *Ledger) extend(r Receipt, d time.Duration, by ref, now time.Duration, s
 		return code.ClockSkew
 	case now+d > e.handed+MaxLease:
 		return code.InvalidArgument
+	case e.finished && e.place == placeLeased:
+		l.lift(e)
+		e.deadline = now + d
+		l.lease(e)
+		return code.OK
 	case joins && d == 0:
 		return code.Skipped // a failure, and another outcome is under way
 	case joins:
@@ -100,11 +105,12 @@ func (l *Ledger) extend(r Receipt, d time.Duration, by ref, now time.Duration, s
 		e.then.join(by)
 		return 0
 	case d == 0:
-		o := l.fail(e, ranOut, nil, now, stamp)
+		o := l.fail(e, failure{outcome: queue.OutcomeExpired, reason: ranOut}, nil, now, stamp)
 		o.runOut = true
 		o.join(by)
 		return 0
 	}
+	l.suspects.alive(e)
 	o := e.rec
 	switch {
 	case o == nil:

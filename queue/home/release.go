@@ -29,6 +29,11 @@ type ReleaseOptions struct {
 	Hold Hold
 	// Unsent says that no consumer has got the messages, so their tokens go back to the rates.
 	Unsent bool
+	// Reason says why no handler could start the messages, and implies Unsent. A message becomes a dead letter once it
+	// has been released with reasons for GiveUpAfter, which defaults to DefaultGiveUpAfter. Worker is as in NackItem.
+	Reason      string
+	GiveUpAfter time.Duration
+	Worker      string
 }
 
 // ReleaseWith is Release with options. InvalidArgument refuses options that are out of bounds, and the hold of a key in
@@ -64,19 +69,19 @@ func (k *Keeper) checkRelease(group string, o ReleaseOptions) error {
 	return nil
 }
 
-// release gives a message back without counting. Without a delay, a lease that apply has no record of, and never will,
+// release gives a message back without counting. If nothing else changes, a lease that apply has no record of, and never will,
 // is a matter of the ledger alone, unless the state lacks the tokens that it has spent.
 //
 // A release with a delay is always an Expire entry, which stores the delay at every format level.
 func (l *Ledger) release(r Receipt, o ReleaseOptions, by ref, at moment) code.Code {
 	e, c := l.heldBy(r, at.now)
 	if c != 0 {
-		if repeats(e, by, queue.ExpireRelease) {
+		if repeats(e, by, queue.ExpireRelease) || o.Reason != "" && repeats(e, by, queue.ExpireDead) {
 			return 0
 		}
 		return c
 	}
-	x := queue.ExpireEntry{Kind: queue.ExpireRelease, Attempts: e.attempts}
+	x := e.release()
 	if o.Delay > 0 {
 		if at.stamp == 0 {
 			return code.ClockSkew
@@ -86,10 +91,15 @@ func (l *Ledger) release(r Receipt, o ReleaseOptions, by ref, at moment) code.Co
 	if l.limits.store.follow(at); o.Hold != HoldNothing {
 		l.holdFor(e, o, at.now)
 	}
-	if o.Unsent {
+	if o.Unsent || o.Reason != "" {
 		l.refund(e, at.now)
+	} else {
+		x.UnhandledSince = 0 // A handler has had the message.
 	}
-	if o.Delay == 0 && !l.limits.lacks(e.flow, at.now) && l.unrecorded(e) {
+	if o.Reason != "" && at.stamp != 0 && l.keepsHistory() {
+		x = l.unhandled(e, x, o, at)
+	}
+	if x == e.release() && !l.limits.lacks(e.flow, at.now) && l.unrecorded(e) {
 		l.giveBack(e, 0)
 		return code.OK
 	}

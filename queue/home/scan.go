@@ -26,11 +26,28 @@ const (
 // delayed ones that are due, then fresh ones.
 //
 // It reads a bounded number of pages; unread says that it stopped there, and the caller should come again.
-func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (e *entry, err error) {
+func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
 	l.unread, l.picked = false, now
 	l.limits.store.follow(moment{now, stamp})
 	l.reopen(now)
 	l.boundWaiting(now, stamp)
+	for range maxPages * readAhead {
+		admitted := l.admitSuspect(now)
+		switch e, err := l.pickOfLevels(now, stamp); {
+		case err != nil, e == nil && !admitted, e != nil && l.suspects.mayGo(e, now):
+			return e, err
+		case e != nil && e.expiresAt != 0 && e.expiresAt <= stamp: // Its load drops it.
+			return e, nil
+		case e != nil:
+			l.holdBack(e, now, stamp)
+		}
+	}
+	l.unread = true
+	return nil, nil
+}
+
+// pickOfLevels is pick without regard to suspects.
+func (l *Ledger) pickOfLevels(now time.Duration, stamp queue.Stamp) (e *entry, err error) {
 	for _, lv := range l.levels.inOrder {
 		if l.flows != nil {
 			e, err = l.pickFair(lv, now, stamp)

@@ -58,6 +58,7 @@ func (l *Ledger) ackEntry(e *entry, patient bool, by ref, now time.Duration) cod
 	switch {
 	case e.ack != nil:
 		e.ack.join(by)
+		e.ack.keepsKey = false
 		l.acks.hurry = l.acks.hurry || !patient
 	case e.exp != nil && e.exp.runOut:
 		e.exp.late = append(e.exp.late, by)
@@ -143,12 +144,13 @@ func (l *Ledger) nack(r Receipt, n NackItem, by ref, now time.Duration, stamp qu
 	if n.HasDelay {
 		delay = &n.Delay
 	}
-	l.fail(e, cutReason(n.Reason), delay, now, stamp).join(by)
+	l.suspects.alive(e)
+	l.fail(e, failure{queue.OutcomeFailed, cutReason(n.Reason), n.Detail, n.Worker}, delay, now, stamp).join(by)
 	return 0
 }
 
 // reject makes a message a dead letter now.
-func (l *Ledger) reject(r Receipt, reason string, by ref, now time.Duration) code.Code {
+func (l *Ledger) reject(r Receipt, item RejectItem, by ref, now time.Duration, stamp queue.Stamp) code.Code {
 	e, c := l.heldBy(r, now)
 	if c != 0 {
 		if repeats(e, by, queue.ExpireDead) {
@@ -156,7 +158,11 @@ func (l *Ledger) reject(r Receipt, reason string, by ref, now time.Duration) cod
 		}
 		return c
 	}
-	dead := queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: e.leaseAttempt(), Reason: cutReason(reason)}
+	l.suspects.alive(e)
+	f := failure{queue.OutcomeRejected, cutReason(item.Reason), item.Detail, item.Worker}
+	dead := queue.ExpireEntry{
+		Kind: queue.ExpireDead, Attempts: e.leaseAttempt(), Reason: f.reason, Attempt: l.attempt(e, f, now, stamp),
+	}
 	l.decide(e, dead, now).join(by)
 	return 0
 }
@@ -166,14 +172,19 @@ func (l *Ledger) deadOp(d *queue.DeadLetter, redrive bool, by ref, now time.Dura
 	if l.tracked[d.Address] != nil {
 		return false
 	}
-	e := &entry{address: d.Address, change: d.Change, round: d.Round, attempts: d.Attempts, place: placeBusy, dead: true}
-	l.tracked[e.address] = e
-	if redrive {
+	if e := l.trackDead(d); redrive {
 		l.decide(e, queue.ExpireEntry{Kind: queue.ExpireRedrive}, now).join(by)
 	} else {
 		l.beginAck(e, false, now).join(by)
 	}
 	return true
+}
+
+// trackDead makes the entry of a dead letter that is not tracked, for the time of one command.
+func (l *Ledger) trackDead(d *queue.DeadLetter) *entry {
+	e := &entry{address: d.Address, change: d.Change, round: d.Round, attempts: d.Attempts, place: placeBusy, dead: true}
+	l.tracked[e.address] = e
+	return e
 }
 
 // next makes the next command that is due, nil if none is. The caller proposes it until apply answers.
@@ -210,7 +221,7 @@ func (l *Ledger) answered(b *batch, res *queue.Result, now time.Duration, stamp 
 	for i, o := range b.ops {
 		var err error
 		if b.from == &l.acks {
-			l.acked(o, itemOr(res.Acks, i, queue.AckUnknown), b.maybe)
+			l.acked(o, itemOr(res.Acks, i, queue.AckUnknown), b.maybe, now)
 		} else {
 			err = l.expired(o, itemOr(res.Expires, i, queue.ExpireResult{}), b.maybe, now, stamp)
 		}
@@ -234,9 +245,13 @@ func itemOr[T any](items []T, i int, or T) T {
 // acked takes one address's outcome; again says that an earlier copy of the command may be applied yet. A letter whose export had begun
 // when this copy was applied may be an ordinary one again when the earlier copy is, or even redriven: what the ack does is not known, and
 // nothing is redriven under this epoch any more (queue/home/DESIGN.md#a-late-copy-of-a-purge).
-func (l *Ledger) acked(o *op, s queue.AckState, again bool) {
+func (l *Ledger) acked(o *op, s queue.AckState, again bool, now time.Duration) {
 	o.e.ack = nil
-	l.drop(o.e)
+	if l.suspects.alive(o.e); o.keepsKey && o.e.live {
+		l.keepKey(o.e, now)
+	} else {
+		l.drop(o.e)
+	}
 	switch {
 	case s == queue.AckDone || s == queue.AckAlready:
 		l.counters.acked++
@@ -258,7 +273,7 @@ func (o *op) appliedBefore(r queue.ExpireResult) bool {
 	switch o.expire.Kind {
 	case queue.ExpireDead:
 		return r.Dead
-	case queue.ExpireRemove:
+	case queue.ExpireRemove, queue.ExpireAck:
 		return r.Finished
 	}
 	return !r.Finished && !r.Dead && r.Change == o.expire.Change+1
@@ -299,12 +314,18 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 		l.drop(e)
 		resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, Dead: true})
 		resolveAll(o.late, plain(code.UnknownDelivery))
-	case queue.ExpireRemove:
+	case queue.ExpireRemove, queue.ExpireAck:
 		l.drop(e)
 		resolveAll(o.refs, plain(code.OK))
 	case queue.ExpireUpdate:
 		l.failed(o, now)
 	case queue.ExpireRelease:
+		if o.runOut {
+			l.failed(o, now)
+			break
+		}
+		l.unhold(e)
+		e.takeStored(&o.expire)
 		l.giveBack(e, o.expire.NotBefore)
 		resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, NotBefore: e.notBefore})
 	case queue.ExpireClaim:
@@ -316,16 +337,19 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 	return nil
 }
 
-// failed takes a recorded failure. An ack that came while the run-out was being recorded is honoured: nobody has had
+// failed takes a recorded failure or loss. An ack that came while the run-out was being recorded is honoured: nobody has had
 // the message since.
 func (l *Ledger) failed(o *op, now time.Duration) {
 	e := o.e
-	l.counters.failed++
-	e.attempts, e.notBefore, e.reason = o.expire.Attempts, o.expire.NotBefore, o.expire.Reason
+	counted := o.expire.Kind == queue.ExpireUpdate
+	if counted {
+		l.counters.failed++
+	}
 	l.unhold(e)
-	e.recorded, e.kept = false, false
+	e.takeStored(&o.expire)
+	e.notBefore, e.recorded, e.kept = o.expire.NotBefore, false, false
 	resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, NotBefore: e.notBefore})
-	e.nacked, e.counted = !o.runOut, true
+	e.nacked, e.counted = !o.runOut, counted
 	if len(o.late) > 0 {
 		a := l.beginAck(e, false, now)
 		for _, r := range o.late {
@@ -393,7 +417,7 @@ func (l *Ledger) skipped(o *op, r queue.ExpireResult) error {
 	e.change, e.round, e.attempts = r.Change, r.Round, r.Attempts
 	st, _, _, err := l.reader.RetryOf(l.id, e.address)
 	if err == nil {
-		e.notBefore = st.NotBefore
+		e.notBefore, e.losses, e.unhandledSince = st.NotBefore, min(st.Losses, isolatedLosses), st.UnhandledSince
 	}
 	l.requeue(e, e.notBefore)
 	return err
@@ -551,6 +575,7 @@ func (l *Ledger) nextEvent(now time.Duration, stamp queue.Stamp, waiting bool) t
 	}
 	soon(l.limits.opensAt())
 	soon(l.nextKeyOpens())
+	soon(l.suspects.nextEvent(now))
 	if len(l.recheck) > 0 || l.unread {
 		return now
 	}

@@ -17,6 +17,8 @@ type Siblings interface {
 	TakeTokens(ctx context.Context, group string, r TokenRequest) (TokenGrant, error)
 	// SendHold calls CopyHold at the home in a partition, with the keeper's partition as the source.
 	SendHold(ctx context.Context, group string, to int) error
+	// AskPermit calls GrantPermit at the home in partition 0.
+	AskPermit(ctx context.Context, group string, r PermitRequest) (bool, error)
 }
 
 // SharesRates says whether a partition's groups take the tokens of their rates from partition 0. Below queue.LevelKeep
@@ -79,7 +81,7 @@ func (g *group) joinSiblings(l *Ledger) {
 	if SharesRates(&meta) {
 		l.limits = newLimiter(g.info.Config.Limits, 1, now)
 	}
-	l.limits.hasSiblings = true
+	l.limits.hasSiblings, l.suspects.permit.needed = true, g.k.o.Siblings.Count() > 1
 	l.limits.place(&meta, now)
 }
 

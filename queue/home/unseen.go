@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -30,8 +29,8 @@ func (l *Ledger) unsee(r Receipt, now time.Duration) code.Code {
 // ack until somebody has the message.
 func (l *Ledger) lapse(e *entry, now time.Duration) {
 	e.unseen = false
-	if !l.unrecorded(e) {
-		l.decide(e, queue.ExpireEntry{Kind: queue.ExpireRelease, Attempts: e.attempts}, now).own = true
+	if l.refund(e, now); l.limits.lacks(e.flow, now) || !l.unrecorded(e) {
+		l.decide(e, e.release(), now).own = true
 		return
 	}
 	l.lift(e)
