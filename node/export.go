@@ -32,10 +32,15 @@ type exports struct {
 var _ peerv1connect.OutboxServiceHandler = exportService{}
 
 // Source implements outbox.Targets.
-func (e exports) Source() (string, uint32, bool) {
+func (e exports) Source() (string, uint32, bool) { return e.Place(e.shard) }
+
+var _ outbox.Places = exports{}
+
+// Place implements outbox.Places.
+func (e exports) Place(shard uint64) (string, uint32, bool) {
 	v := e.n.member.View()
-	q, ok := v.QueueOfShard(e.shard)
-	p, _ := v.Placement(e.shard)
+	q, ok := v.QueueOfShard(shard)
+	p, _ := v.Placement(shard)
 	return q.Name, p.Partition, ok
 }
 
@@ -110,6 +115,9 @@ func (e exports) Publish(ctx context.Context, shard uint64, p queue.Publish) (qu
 
 // carry applies a command that carriedOf takes, at whichever host can. It is a movetask.Carrier.
 func (n *Node) carry(ctx context.Context, shard uint64, c queue.Command) (queue.Result, error) {
+	if older, unheard := n.member.Behind(shard, queue.LevelEnds); older != 0 || unheard != 0 {
+		c = queue.WithoutPasts(c)
+	}
 	res, err := n.carryHere(ctx, shard, c)
 	for range exportHops {
 		host := hostOfRefusal(err)
@@ -144,12 +152,15 @@ func (n *Node) carryHere(ctx context.Context, shard uint64, c queue.Command) (re
 	if err != nil {
 		return res, asPassing(err, code.NotReplica)
 	}
+	if queue.HasPasts(c) && !part.KeepsPasts(ctx) { // A refusal would hold up the messages.
+		c = queue.WithoutPasts(c)
+	}
 	switch c := c.(type) {
 	case *queue.Enqueue:
 		res = queue.Result{Code: code.OK, Publishes: make([]queue.PublishResult, 1)}
 		res.Publishes[0], err = part.PublishExport(ctx, c.Publishes[0])
 	case *queue.Retention:
-		res, err = part.RemoveLetters(ctx, c.Remove)
+		res, err = part.RemoveLetters(ctx, c.Remove, c.Moves...)
 	}
 	return res, asPassing(err, code.NotReplica)
 }
@@ -201,7 +212,7 @@ func carriedOf(raw []byte) (queue.Command, error) {
 			return c, nil
 		}
 	case *queue.Retention:
-		if len(c.Remove) > 0 {
+		if len(c.Remove)+len(c.Moves) > 0 {
 			return c, nil
 		}
 	}

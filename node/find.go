@@ -74,3 +74,12 @@ func (f finder) preview(ctx context.Context, r api.Preview) (loss *tierqv1.Loss,
 	})
 	return loss, err
 }
+
+// job is the api.JobFunc of the listeners.
+func (f finder) job(ctx context.Context, name string, p uint32, a queue.Address) (job queue.Job, err error) {
+	err = f.member.ReadFresh(ctx, name, &p, func(part *partition.Partition) (err error) {
+		job, err = part.Job(a)
+		return err
+	})
+	return job, err
+}

@@ -278,7 +278,7 @@ func (n *Node) serve(ls Listeners) {
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
 			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: find.search,
 			Messages: find, GroupHolds: groupHolds{n}, ForwardReleases: api.ForwardTenant(n.stops.Client),
-			Preview: find.preview,
+			Preview: find.preview, Job: find.job,
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
@@ -293,7 +293,7 @@ func (n *Node) serve(ls Listeners) {
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
-			Layouts: n.member, Schedules: schedules{n}, Search: find.search, Preview: find.preview,
+			Layouts: n.member, Schedules: schedules{n}, Search: find.search, Preview: find.preview, Job: find.job,
 			Messages: find, GroupHolds: groupHolds{n}, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
 			RecordBackup: n.member.RecordBackup,
 			CopyHold:     n.member.CopyHold,

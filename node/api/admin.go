@@ -454,8 +454,7 @@ func (s adminService) Browse(ctx context.Context, req *connect.Request[tierqv1.B
 			out.Count = &tierqv1.FilterCount{Compared: found.Seen, Matched: found.Matched}
 		}
 		for i := range found.Messages {
-			one := protoBrowsed(&found.Messages[i], m.MaxBodyBytes)
-			one.Partition = m.GetPartition()
+			one := protoBrowsed(&found.Messages[i], m.GetQueue(), m.GetPartition(), m.MaxBodyBytes)
 			out.Messages = append(out.Messages, one)
 		}
 		return out, err
@@ -494,11 +493,12 @@ func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest,
 	return out, err
 }
 
-func protoBrowsed(m *queue.StoredMessage, most *uint32) *tierqv1.BrowsedMessage {
+func protoBrowsed(m *queue.StoredMessage, queueName string, partition uint32, most *uint32) *tierqv1.BrowsedMessage {
 	out := &tierqv1.BrowsedMessage{
 		Address: uint64(m.Address), PublishedUnixMs: uint64(m.Stamp), VisibleUnixMs: uint64(m.VisibleAt), ExpiresUnixMs: uint64(m.ExpiresAt),
 		Key: m.Key, Headers: protoHeaders(m.Headers), Body: m.Body, BodyBytes: uint64(len(m.Body)), Seq: uint64(m.Seq),
-		Priority: uint32(m.Priority), Unmatched: m.Unmatched,
+		Priority: uint32(m.Priority), Unmatched: m.Unmatched, Partition: partition,
+		IdempotencyKey: queue.IDIn(queueName, m.Origin), History: m.History,
 	}
 	if most != nil && len(out.Body) > int(*most) {
 		out.Body = out.Body[:*most]

@@ -18,8 +18,8 @@ const (
 	// than 4 MiB by default. The difference is for the other fields, of which 64 homes' addresses are the largest.
 	answerBytes = 4<<20 - 32<<10
 	// deliveryOverhead is the most that protobuf adds to the payload (body, key, headers) of a delivery: the tags and
-	// lengths of each header, the last failure, and 256 bytes for the receipt and the numbers.
-	deliveryOverhead = 12*queue.MaxHeaders + queue.MaxReasonBytes + 256
+	// lengths of each header, the last failure, the idempotency key, and 256 bytes for the receipt and the numbers.
+	deliveryOverhead = 12*queue.MaxHeaders + queue.MaxReasonBytes + queue.MaxJobIDBytes + 256
 )
 
 // answerSize counts the messages of one answer as its client gets them. The zero value is an empty protobuf answer.
@@ -72,10 +72,10 @@ func fit[M proto.Message](a *answerSize, list []M) (taken, rest []M) {
 	return list, nil
 }
 
-func protoMessages(ds []Delivery, partition Partition) []*tierqv1.Message {
+func protoMessages(ds []Delivery, queueName string, partition Partition) []*tierqv1.Message {
 	out := make([]*tierqv1.Message, len(ds))
 	for i, d := range ds {
-		out[i] = protoMessage(d, partition)
+		out[i] = protoMessage(d, queueName, partition)
 	}
 	return out
 }

@@ -71,6 +71,8 @@ var needed = map[string]Role{
 	tierqv1connect.MessageServiceFindMessagesProcedure:  RoleConsume,
 	tierqv1connect.MessageServiceActOnMessagesProcedure: RoleAdmin,
 
+	tierqv1connect.JobServiceGetJobProcedure: RoleConsume,
+
 	tierqv1connect.PreviewServicePreviewProcedure: RoleAdmin,
 
 	tierqv1connect.HoldServiceListHoldsProcedure: RoleConsume,

@@ -227,6 +227,8 @@ type Receive struct {
 	// KeepTurn, OnePerKey and MaxPerKey are as in tierqv1.ReceiveRequest.
 	KeepTurn, OnePerKey bool
 	MaxPerKey           uint32
+	// CountExpiry is as in tierqv1.ReceiveRequest.
+	CountExpiry bool
 }
 
 // Delivery is one message handed out.
@@ -285,6 +287,10 @@ type Settle struct {
 	// Hold and Unsent are those of ReleaseRequest. Hold is "", HoldKey or HoldGroup.
 	Hold   string
 	Unsent bool
+	// Late is that of AckRequest, Detail and Worker are those of NackRequest, and GiveUpAfter is that of ReleaseRequest.
+	Late           bool
+	Detail, Worker string
+	GiveUpAfter    time.Duration
 }
 
 // SettleResult answers one receipt: Err nil means OK.

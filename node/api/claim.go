@@ -65,7 +65,7 @@ func (s groupService) claimFromOne(ctx context.Context, m *tierqv1.ClaimIdleRequ
 	resp, err := route.One(ctx, s.router, m, func() (*tierqv1.ClaimIdleResponse, error) {
 		got, err := s.backend.ClaimIdle(ctx, r)
 		return &tierqv1.ClaimIdleResponse{
-			Messages:     protoMessages(got.Deliveries, r.Partition),
+			Messages:     protoMessages(got.Deliveries, r.Queue, r.Partition),
 			DeadLettered: uint32(got.Dead), Skipped: uint32(got.Skipped), Epoch: uint64(got.Epoch),
 		}, err
 	})

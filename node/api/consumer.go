@@ -28,6 +28,7 @@ type consumer struct {
 	forward  bool
 	acks     ackBatcher // of a forwarded stream
 	across   ackBatcher // the same, for acks across homes
+	late     ackBatcher // the same, for late acks
 	answers  answerWatch
 	window   int
 	windowB  int
@@ -271,7 +272,7 @@ func (c *consumer) next(ctx context.Context, r Receive) ([]*tierqv1.Message, err
 	if err == nil && !c.warned {
 		c.warn(c.s.warning(ctx, r))
 	}
-	return protoMessages(ds, r.Partition), err
+	return protoMessages(ds, r.Queue, r.Partition), err
 }
 
 // warn sends the first warning of a stream. Older clients take it for a sign of life.
@@ -512,6 +513,7 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 	r := Settle{
 		Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group,
 		Receipts: m.GetReceipts(), Reason: m.GetReason(), Patient: m.GetPatient() && !hurry,
+		Detail: m.GetDetail(), Worker: m.GetWorker(), Late: m.GetLate(),
 	}
 	r.Forward, r.AcrossHomes, r.LiveLease = c.forward, m.GetAcrossHomes(), m.GetLiveLease()
 	if m.DelayMs != nil {
@@ -543,7 +545,9 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 	switch {
 	case kind != SettleAck || !r.Patient || r.LiveLease || !valid || !c.batches():
 		return send(r.Receipts)
-	case r.AcrossHomes: // A batch is sent with the options of its first ack.
+	case r.Late: // A batch is sent with the options of its first ack.
+		return c.late.ack(r.Receipts, send)
+	case r.AcrossHomes:
 		return c.across.ack(r.Receipts, send)
 	}
 	return c.acks.ack(r.Receipts, send)

@@ -55,7 +55,7 @@ func limitOf(f protoreflect.FieldDescriptor) protosize.Limit {
 	switch {
 	case f.Kind() != protoreflect.StringKind:
 	case f.Name() == "receipts": // A bad receipt has a result of its own, which does not quote the receipt.
-	case f.Name() == "reason" && f.ContainingMessage().Fields().ByName("receipts") != nil: // A settle cuts it.
+	case isCutBySettle(f):
 	case f.FullName() == "tierq.v1.OutMessage.body_text": // It has the limits of a body.
 	case f.FullName() == "tierq.v1.ScheduleSpec.body_text":
 		l.Bytes = queue.MaxScheduleBytes
@@ -71,6 +71,12 @@ func limitOf(f protoreflect.FieldDescriptor) protosize.Limit {
 		l.Bytes = maxStringBytes
 	}
 	return l
+}
+
+// isCutBySettle recognizes the texts of a settle, which it shortens. A refusal would leave its messages leased.
+func isCutBySettle(f protoreflect.FieldDescriptor) bool {
+	return (f.Name() == "reason" || f.Name() == "detail" || f.Name() == "worker") &&
+		f.ContainingMessage().Fields().ByName("receipts") != nil
 }
 
 // refuseExcess gives a field above its limit the code that its handler has for a smaller excess.

@@ -67,7 +67,7 @@ func (s *Server) checkSearch(m *tierqv1.BrowseRequest) error {
 
 // browseHere reads one page of a partition at this host.
 func (s *Server) browseHere(ctx context.Context, m *tierqv1.BrowseRequest, r Browse) (f queue.Found, err error) {
-	if m.GetFilter() == nil {
+	if m.GetFilter() == nil && (!m.GetWithHistory() || s.search == nil) {
 		f.Messages, f.Next, err = s.backend.Browse(ctx, r)
 		return f, err
 	}
@@ -76,5 +76,6 @@ func (s *Server) browseHere(ctx context.Context, m *tierqv1.BrowseRequest, r Bro
 	}
 	return s.search(ctx, r.Queue, r.Partition, queue.Search{
 		From: r.From, Filter: filterOf(m.GetFilter()), Limit: r.Limit, MaxBytes: r.MaxBytes, Count: m.GetCount(),
+		WithHistory: m.GetWithHistory(),
 	})
 }

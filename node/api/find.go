@@ -57,8 +57,10 @@ func (s messageService) FindMessages(ctx context.Context,
 			Searched: found.Seen, Progress: Progress(found.Span, found.Next),
 		}
 		for i := range found.Messages {
-			one := &tierqv1.FoundMessage{Message: protoBrowsed(&found.Messages[i], m.MaxBodyBytes)}
-			if one.Message.Partition = m.GetPartition(); found.Standings != nil {
+			one := &tierqv1.FoundMessage{
+				Message: protoBrowsed(&found.Messages[i], r.Queue, m.GetPartition(), m.MaxBodyBytes),
+			}
+			if found.Standings != nil {
 				at := &found.Standings[i]
 				one.State, one.Attempts, one.Reason = protoState(at.State), at.Attempts, at.Reason
 				one.NotBeforeUnixMs, one.Consumer = uint64(at.NotBefore), at.Consumer
@@ -79,7 +81,7 @@ func findOf(m *tierqv1.FindMessagesRequest) (Find, error) {
 	var err error
 	r.Search, err = searchOf(m.GetQuery(), r.Group != "", queue.StatesAll)
 	r.Search.From, r.Search.Limit, r.Search.MaxBytes = from, limit, browseBytes
-	r.Search.Unmatched = m.GetUnmatched()
+	r.Search.Unmatched, r.Search.WithHistory = m.GetUnmatched(), m.GetWithHistory()
 	return r, cmp.Or(badLimit, badFrom, err)
 }
 

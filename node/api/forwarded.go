@@ -35,7 +35,7 @@ func (s groupService) receiveForwarded(ctx context.Context, r Receive) (*tierqv1
 	m := &tierqv1.ReceiveRequest{
 		Queue: r.Queue, Partition: r.Partition, Group: r.Group, Consumer: r.Consumer, MinIndex: uint64(r.MinIndex),
 		MaxMessages: uint32(r.Max), MaxBytes: uint32(r.MaxBytes), WaitMs: new(uint32(r.Wait.Milliseconds())),
-		KeepTurn: r.KeepTurn, OnePerKey: r.OnePerKey, MaxPerKey: r.MaxPerKey,
+		KeepTurn: r.KeepTurn, OnePerKey: r.OnePerKey, MaxPerKey: r.MaxPerKey, CountExpiry: r.CountExpiry,
 	}
 	if r.Lease != nil {
 		m.LeaseMs = new(uint64(r.Lease.Milliseconds()))

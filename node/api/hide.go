@@ -128,6 +128,8 @@ func (g Grants) hideAnswer(answer proto.Message) {
 	case *tierqv1.PublishResponse, *tierqv1.ReceiveResponse, *tierqv1.ClaimIdleResponse, *tierqv1.SettleResponse,
 		*tierqv1.BrowseResponse, *tierqv1.FindMessagesResponse: // frequent or large, and about messages only
 		return
+	case *tierqv1.GetJobResponse: // showMoves has hidden the names.
+		return
 	}
 	Hidden(g, answer).ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		answer.ProtoReflect().Set(f, v)

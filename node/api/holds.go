@@ -37,6 +37,8 @@ type LiftHolds struct {
 	Group           string
 	Key             []byte
 	WholeGroup, All bool
+	// Refill also fills the token bucket of Key.
+	Refill bool
 }
 
 // firstPosition is where route.Walk begins a partition. A position is ListHolds.From plus firstPosition.
@@ -117,10 +119,12 @@ func (s holdService) LiftHolds(ctx context.Context,
 	req *connect.Request[tierqv1.LiftHoldsRequest]) (*connect.Response[tierqv1.LiftHoldsResponse], error) {
 	m := req.Msg
 	r := LiftHolds{Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()),
-		Key: m.GetKey(), WholeGroup: m.GetWholeGroup(), All: m.GetAll()}
+		Key: m.GetKey(), WholeGroup: m.GetWholeGroup(), All: m.GetAll(), Refill: m.GetRefill()}
 	switch {
 	case r.WholeGroup && r.All, (len(r.Key) > 0) == (r.WholeGroup || r.All):
 		return nil, code.New(code.InvalidArgument, "key, whole_group, all: give exactly one of them")
+	case r.Refill && len(r.Key) == 0:
+		return nil, code.New(code.InvalidArgument, "refill: it fills the token bucket of one key: give the key")
 	case len(r.Key) > queue.MaxKeyBytes:
 		return nil, code.New(code.InvalidArgument, "key: %d bytes, at most %d are allowed",
 			len(r.Key), queue.MaxKeyBytes)
@@ -143,6 +147,7 @@ func (s holdService) liftInAll(ctx context.Context, m *tierqv1.LiftHoldsRequest,
 	return route.ChangeEach(s.LiftHolds, func(parts []*tierqv1.LiftHoldsResponse) *tierqv1.LiftHoldsResponse {
 		for _, part := range parts {
 			sum.Keys, sum.WholeGroup = sum.Keys+part.Keys, sum.WholeGroup || part.WholeGroup
+			sum.Refilled = sum.Refilled || part.Refilled
 		}
 		return sum
 	})(ctx, m, n)

@@ -64,14 +64,22 @@ type releaseRequest interface {
 	GetDelayMs() uint64
 	GetHold() string
 	GetUnsent() bool
+	GetReason() string
+	GetGiveUpAfterMs() uint64
+	GetWorker() string
 }
 
 // readRelease takes the options of a release. The partition checks the hold, and what depends on the queue.
 func (r *Settle) readRelease(m releaseRequest) error {
 	r.Delay, r.Hold, r.Unsent = nil, m.GetHold(), m.GetUnsent()
+	r.Reason, r.Worker, r.GiveUpAfter = m.GetReason(), m.GetWorker(), *settleDelay(m.GetGiveUpAfterMs())
 	switch {
 	case r.Kind != SettleRelease && (r.Hold != "" || m.GetDelayMs() != 0):
 		return code.New(code.InvalidArgument, "delay_ms, hold: they cannot be combined with at_lease_end or leaving")
+	case r.Kind != SettleRelease && r.Reason != "":
+		return code.New(code.InvalidArgument, "reason: it cannot be combined with at_lease_end or leaving")
+	case r.Reason == "" && r.GiveUpAfter != 0:
+		return code.New(code.InvalidArgument, "give_up_after_ms: it bounds releases with a reason: give the reason")
 	case m.GetDelayMs() != 0:
 		r.Delay = settleDelay(m.GetDelayMs())
 	}

@@ -16,7 +16,8 @@ func isLook(m proto.Message) bool {
 		*tierqv1.ExplainGroupRequest, *tierqv1.ListDeadLettersRequest, *tierqv1.ListDeadReasonsRequest,
 		*tierqv1.ListDelayedRequest, *tierqv1.BrowseRequest, *tierqv1.LookupPublishRequest,
 		*tierqv1.ShardDigestRequest, *tierqv1.ShardDiffRequest, *tierqv1.ListEventsRequest,
-		*tierqv1.ListSchedulesRequest, *tierqv1.FindMessagesRequest, *tierqv1.ListHoldsRequest:
+		*tierqv1.ListSchedulesRequest, *tierqv1.FindMessagesRequest, *tierqv1.ListHoldsRequest,
+		*tierqv1.GetJobRequest:
 		return true
 	}
 	return false

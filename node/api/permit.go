@@ -30,6 +30,8 @@ func queueOf(m proto.Message) (name, field string) {
 	case *tierqv1.CreateQueueRequest, *tierqv1.DescribeQueueRequest, *tierqv1.LocateQueueRequest,
 		*tierqv1.DeleteQueueRequest:
 		return m.(interface{ GetName() string }).GetName(), "name"
+	case *tierqv1.GetJobRequest:
+		return queueOfJob(m.GetId()), "id"
 	case *tierqv1.ConsumeRequest:
 		return m.GetStart().GetQueue(), "start.queue"
 	case interface{ GetRestore() *tierqv1.Restore }:

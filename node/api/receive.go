@@ -84,7 +84,7 @@ func (s groupService) tryHere(ctx context.Context, r Receive, size answerSize) (
 		return nil, err
 	}
 	n, _ := s.backend.PartitionCount(ctx, r.Queue)
-	messages, rest := fit(&size, protoMessages(ds, r.Partition))
+	messages, rest := fit(&size, protoMessages(ds, r.Queue, r.Partition))
 	s.giveBack(ctx, r.Queue, r.Group, rest)
 	return &tierqv1.ReceiveResponse{
 		Epoch: uint64(epoch), Messages: messages, Partitions: n, Warning: s.warning(ctx, r),
@@ -96,6 +96,7 @@ func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
 		Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Max: int(m.GetMaxMessages()), MaxBytes: int(m.GetMaxBytes()),
 		Wait: defaultWait, Consumer: m.GetConsumer(), MinIndex: queue.Index(m.GetMinIndex()),
 		KeepTurn: m.GetKeepTurn(), OnePerKey: m.GetOnePerKey(), MaxPerKey: m.GetMaxPerKey(),
+		CountExpiry: m.GetCountExpiry(),
 	}
 	if r.Max == 0 {
 		r.Max = 1
@@ -134,12 +135,13 @@ func withinLease(field string, ms uint64) error {
 	return nil
 }
 
-func protoMessage(d Delivery, partition Partition) *tierqv1.Message {
+func protoMessage(d Delivery, queueName string, partition Partition) *tierqv1.Message {
 	m := &tierqv1.Message{
 		Address: uint64(d.Message.Address), Receipt: d.Receipt, Body: d.Message.Body, Headers: protoHeaders(d.Message.Headers), Key: d.Message.Key,
 		Attempt: d.Attempt, PublishedUnixMs: uint64(d.Message.Stamp), LeaseMs: uint64(d.Lease.Milliseconds()), Seq: uint64(d.Message.Seq),
 		FirstDeliveredUnixMs: uint64(d.FirstDelivered), Round: d.Round, LastFailure: d.Reason,
 		Priority: uint32(d.Message.Priority), MaxInFlightPerKey: d.MaxInFlightPerKey,
+		IdempotencyKey: queue.IDIn(queueName, d.Message.Origin),
 	}
 	if d.Message.Producer.Kind == queue.ProducerClient {
 		m.ProducerId = d.Message.Producer.ID
@@ -344,7 +346,7 @@ func (a *anyReceive) take(p uint32, ds []Delivery, epoch uint64) (rest []*tierqv
 	if len(ds) > 0 || a.out.Epoch == 0 {
 		a.out.Epoch = epoch
 	}
-	return a.addLocked(protoMessages(ds, &p))
+	return a.addLocked(protoMessages(ds, a.r.Queue, &p))
 }
 
 // addLocked adds messages to the answer and returns those that do not fit. A home hands out its first message whatever
@@ -399,7 +401,7 @@ func (a *anyReceive) wait(ctx context.Context) error {
 				}
 				return
 			}
-			rest := protoMessages(ds, &p)
+			rest := protoMessages(ds, a.r.Queue, &p)
 			a.mu.Lock()
 			if len(a.out.Messages) == 0 {
 				a.out.Epoch = uint64(epoch)

@@ -69,6 +69,7 @@ type Server struct {
 	preview     PreviewFunc
 	messages    Messages
 	groupHolds  GroupHolds
+	job         JobFunc
 	trail       Trail
 	owners      Owners
 }
@@ -111,6 +112,8 @@ type Options struct {
 	Messages Messages
 	// GroupHolds serves HoldService; nil leaves that service out.
 	GroupHolds GroupHolds
+	// Job serves JobService; nil leaves that service out.
+	Job JobFunc
 	// Trail records the admin acts that come through a Door; nil records none.
 	Trail Trail
 	// Owners finds the tenant and the queue of an act that names only an id; it may be nil.
@@ -154,7 +157,7 @@ func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.backups, s.copyHold = backupService{o.Hold, o.RecordBackup}, o.CopyHold
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
-	s.groupHolds, s.preview = o.GroupHolds, o.Preview
+	s.groupHolds, s.preview, s.job = o.GroupHolds, o.Preview, o.Job
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -250,6 +253,9 @@ func (s *Server) Mount(mux Mux) {
 	}
 	if s.groupHolds != nil {
 		mux.Handle(tierqv1connect.NewHoldServiceHandler(holdService{s}, opts...))
+	}
+	if s.job != nil {
+		mux.Handle(tierqv1connect.NewJobServiceHandler(jobService{s}, opts...))
 	}
 	if s.messages != nil {
 		mux.Handle(tierqv1connect.NewMessageServiceHandler(messageService{s}, opts...))

@@ -16,14 +16,14 @@ import (
 
 func (s groupService) Ack(ctx context.Context, req *connect.Request[tierqv1.AckRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	r := settleOf(SettleAck, req.Msg, req.Msg.Partition)
-	r.Patient, r.LiveLease = req.Msg.GetPatient(), req.Msg.GetLiveLease()
+	r.Patient, r.LiveLease, r.Late = req.Msg.GetPatient(), req.Msg.GetLiveLease(), req.Msg.GetLate()
 	return s.settle(ctx, r)
 }
 
 func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.NackRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	m := req.Msg
 	r := settleOf(SettleNack, m, m.Partition)
-	r.Reason = m.GetReason()
+	r.Reason, r.Detail, r.Worker = m.GetReason(), m.GetDetail(), m.GetWorker()
 	if m.DelayMs != nil {
 		r.Delay = settleDelay(m.GetDelayMs())
 	}
@@ -49,7 +49,7 @@ func (s groupService) Release(ctx context.Context, req *connect.Request[tierqv1.
 
 func (s groupService) Reject(ctx context.Context, req *connect.Request[tierqv1.RejectRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	r := settleOf(SettleReject, req.Msg, req.Msg.Partition)
-	r.Reason = req.Msg.GetReason()
+	r.Reason, r.Detail, r.Worker = req.Msg.GetReason(), req.Msg.GetDetail(), req.Msg.GetWorker()
 	return s.settle(ctx, r)
 }
 
@@ -102,7 +102,10 @@ func settleOf(kind SettleKind, m settleRequest, p Partition) Settle {
 // partitions always go to their homes, because the client cannot tell them apart.
 func (s groupService) settle(ctx context.Context, r Settle) (*connect.Response[tierqv1.SettleResponse], error) {
 	r.Group, r.Forward, r.Reason = groupName(r.Group), s.forwards(r.Forward), shortReason(r.Reason)
+	r.Detail, r.Worker = queue.CutDetail(r.Detail), shortReason(r.Worker)
 	switch {
+	case r.Late && r.LiveLease:
+		return nil, code.New(code.InvalidArgument, "late: it excludes live_lease: give one of them")
 	case len(r.Receipts) == 0:
 		return nil, code.New(code.BatchEmpty, "receipts: the batch is empty: send at least one receipt")
 	case len(r.Receipts) > maxSettle:
@@ -181,11 +184,11 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 	case SettleAck:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.AckRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Patient: r.Patient,
-			AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease})
+			AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease, Late: r.Late})
 	case SettleNack:
 		m := &tierqv1.NackRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason,
-			AcrossHomes: r.AcrossHomes}
+			AcrossHomes: r.AcrossHomes, Detail: r.Detail, Worker: r.Worker}
 		if r.Delay != nil {
 			m.DelayMs = new(uint64(r.Delay.Milliseconds()))
 		}
@@ -194,7 +197,8 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 		m := &tierqv1.ReleaseRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
 			AtLeaseEnd: r.Kind == SettleUnseen, Leaving: r.Consumer, Hold: r.Hold, Unsent: r.Unsent,
-			AcrossHomes: r.AcrossHomes}
+			AcrossHomes: r.AcrossHomes, Reason: r.Reason, Worker: r.Worker,
+			GiveUpAfterMs: uint64(r.GiveUpAfter.Milliseconds())}
 		if r.Delay != nil {
 			m.DelayMs = uint64(r.Delay.Milliseconds())
 		}
@@ -202,7 +206,7 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 	case SettleReject:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.RejectRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason,
-			AcrossHomes: r.AcrossHomes})
+			AcrossHomes: r.AcrossHomes, Detail: r.Detail, Worker: r.Worker})
 	}
 	return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ExtendRequest{
 		Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,

@@ -21,7 +21,7 @@ var (
 		GetSQSMessageID ListCatchUps ListConsumers ListDeadLetters ListDeadReasons ListDelayed ListEvents ListGroups
 		ListGrowths ListHolds ListHosts ListMovedLetters ListQueues ListQueueStats ListRedrives ListSchedules
 		ListTenants ListTokens LocateQueue LookupPublish Overview RestoreStatus SaveShard ShardDiff ShardDigest
-		SnapshotQueue ListMessageMoves`)
+		SnapshotQueue ListMessageMoves GetJob`)
 	// tolerantCalls add something, or change only what they name. They refuse a name with one of the weightyWords, and
 	// an option outside its object. Options and a start are as strict as in other calls.
 	tolerantCalls = strings.Fields(`

@@ -58,6 +58,12 @@ type Targets interface {
 	Publish(ctx context.Context, shard uint64, p queue.Publish) (queue.PublishResult, error)
 }
 
+// Places is what Targets may offer too, so that the source remembers where each letter has gone.
+type Places interface {
+	// Place is Source for any shard.
+	Place(shard uint64) (name string, partition uint32, ok bool)
+}
+
 // Options of an outbox; all are required but After, Redrive, Exported and Logger.
 type Options struct {
 	Shard     uint64

@@ -147,6 +147,7 @@ type step struct {
 	first queue.Address // of the letter with the number low
 
 	entries  []queue.ExpireEntry
+	moves    []queue.Move // where the letters have gone that entries mark as done
 	exported int
 	givenUp  int
 
@@ -210,7 +211,7 @@ func (s *step) publish(list []queue.DeadLetter, from Origin) {
 	for i, part := range parts {
 		s.w.fits[targets[i]] = fits[i]
 		s.entries, s.exported = append(s.entries, part.entries...), s.exported+part.exported
-		s.stuck = cmp.Or(s.stuck, part.stuck)
+		s.stuck, s.moves = cmp.Or(s.stuck, part.stuck), append(s.moves, part.moves...)
 	}
 }
 
@@ -259,6 +260,7 @@ func (s *step) attempt(target uint64, letters []*queue.DeadLetter, from Origin) 
 		if why != "" {
 			return code.New(code.InvalidArgument, "dead letter %d: %s", uint64(d.Address), why)
 		}
+		m.Bring(from.Queue, d.Message.IdempotencyKey(from.Queue, from.Partition), d.Message.History)
 		p.Messages = append(p.Messages, m)
 	}
 	ctx, cancel := context.WithTimeout(s.w.b.ctx, stepTimeout)
@@ -278,7 +280,23 @@ func (s *step) attempt(target uint64, letters []*queue.DeadLetter, from Origin) 
 	if len(res.Messages) != len(letters) {
 		return code.Maybe(code.Internal, nil, "%d of %d dead letters were answered", len(res.Messages), len(letters))
 	}
+	s.noteMoves(target, letters, res.Messages)
 	return nil
+}
+
+// noteMoves notes the addresses that letters have got in a target, if the source can remember them.
+func (s *step) noteMoves(target uint64, letters []*queue.DeadLetter, copies []queue.MessageResult) {
+	o := &s.w.b.o
+	places, knowsPlaces := o.Targets.(Places)
+	state, knowsLevel := o.State.(interface{ Meta() queue.Meta })
+	if !knowsPlaces || !knowsLevel || state.Meta().FormatLevel < queue.LevelEnds {
+		return
+	}
+	name, partition, ok := places.Place(target)
+	for i := 0; ok && i < len(letters); i++ {
+		to := queue.JobID(name, partition, copies[i].Address)
+		s.moves = append(s.moves, queue.Move{Address: letters[i].Address, Group: s.group.Name, To: to})
+	}
 }
 
 // gone asks whether a target that failed exists no more.
@@ -306,7 +324,7 @@ func (s *step) choose(list []queue.DeadLetter, from Origin) {
 		if d.ExportState != queue.ExportPending {
 			continue
 		}
-		bytes += d.Message.Bytes()
+		bytes += d.Message.Bytes() + len(d.Message.History)
 		full := unresolved >= s.w.window || unresolved > 0 && bytes > pageBytes
 		if full || queue.Seq(d.ExportNumber) >= s.low+seqReach {
 			return
@@ -399,6 +417,9 @@ func (s *step) commit(ctx context.Context) (joined queue.Result, err error) {
 	var committed sync.WaitGroup
 	for i, entries := range parts {
 		c := &queue.Expire{Stamp: o.Stamp(), Group: s.w.id, Epoch: s.group.Epoch, Entries: entries}
+		// The entries that mark letters as done come first, so a move is usually in the command of its letter.
+		from := min(i*queue.MaxHousekeeping, len(s.moves))
+		c.Moves = s.moves[from:min(from+queue.MaxHousekeeping, len(s.moves))]
 		committed.Go(func() { results[i], errs[i] = o.Propose(ctx, c) })
 	}
 	committed.Wait()

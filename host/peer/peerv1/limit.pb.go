@@ -433,6 +433,143 @@ func (*CopyHoldResponse) Descriptor() ([]byte, []int) {
 	return file_peerv1_limit_proto_rawDescGZIP(), []int{5}
 }
 
+// See home.PermitRequest.
+type AskPermitRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Partition     uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Want          bool                   `protobuf:"varint,4,opt,name=want,proto3" json:"want,omitempty"`
+	InUse         bool                   `protobuf:"varint,5,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
+	Impatient     bool                   `protobuf:"varint,6,opt,name=impatient,proto3" json:"impatient,omitempty"`
+	QuietIn       int64                  `protobuf:"varint,7,opt,name=quiet_in,json=quietIn,proto3" json:"quiet_in,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskPermitRequest) Reset() {
+	*x = AskPermitRequest{}
+	mi := &file_peerv1_limit_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskPermitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskPermitRequest) ProtoMessage() {}
+
+func (x *AskPermitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_limit_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskPermitRequest.ProtoReflect.Descriptor instead.
+func (*AskPermitRequest) Descriptor() ([]byte, []int) {
+	return file_peerv1_limit_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AskPermitRequest) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *AskPermitRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *AskPermitRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *AskPermitRequest) GetWant() bool {
+	if x != nil {
+		return x.Want
+	}
+	return false
+}
+
+func (x *AskPermitRequest) GetInUse() bool {
+	if x != nil {
+		return x.InUse
+	}
+	return false
+}
+
+func (x *AskPermitRequest) GetImpatient() bool {
+	if x != nil {
+		return x.Impatient
+	}
+	return false
+}
+
+func (x *AskPermitRequest) GetQuietIn() int64 {
+	if x != nil {
+		return x.QuietIn
+	}
+	return 0
+}
+
+type AskPermitResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Granted       bool                   `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskPermitResponse) Reset() {
+	*x = AskPermitResponse{}
+	mi := &file_peerv1_limit_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskPermitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskPermitResponse) ProtoMessage() {}
+
+func (x *AskPermitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_limit_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskPermitResponse.ProtoReflect.Descriptor instead.
+func (*AskPermitResponse) Descriptor() ([]byte, []int) {
+	return file_peerv1_limit_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AskPermitResponse) GetGranted() bool {
+	if x != nil {
+		return x.Granted
+	}
+	return false
+}
+
 var File_peerv1_limit_proto protoreflect.FileDescriptor
 
 const file_peerv1_limit_proto_rawDesc = "" +
@@ -468,12 +605,23 @@ const file_peerv1_limit_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1d\n" +
 	"\n" +
 	"from_shard\x18\x03 \x01(\x04R\tfromShard\"\x12\n" +
-	"\x10CopyHoldResponse2\xfe\x01\n" +
+	"\x10CopyHoldResponse\"\xc0\x01\n" +
+	"\x10AskPermitRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x12\n" +
+	"\x04want\x18\x04 \x01(\bR\x04want\x12\x15\n" +
+	"\x06in_use\x18\x05 \x01(\bR\x05inUse\x12\x1c\n" +
+	"\timpatient\x18\x06 \x01(\bR\timpatient\x12\x19\n" +
+	"\bquiet_in\x18\a \x01(\x03R\aquietIn\"-\n" +
+	"\x11AskPermitResponse\x12\x18\n" +
+	"\agranted\x18\x01 \x01(\bR\agranted2\xce\x02\n" +
 	"\fLimitService\x12Q\n" +
 	"\n" +
 	"TakeTokens\x12 .tierq.peer.v1.TakeTokensRequest\x1a!.tierq.peer.v1.TakeTokensResponse\x12N\n" +
 	"\tReadLimit\x12\x1f.tierq.peer.v1.ReadLimitRequest\x1a .tierq.peer.v1.ReadLimitResponse\x12K\n" +
-	"\bCopyHold\x12\x1e.tierq.peer.v1.CopyHoldRequest\x1a\x1f.tierq.peer.v1.CopyHoldResponseB0Z.github.com/tierq/tierq/host/peer/peerv1;peerv1b\x06proto3"
+	"\bCopyHold\x12\x1e.tierq.peer.v1.CopyHoldRequest\x1a\x1f.tierq.peer.v1.CopyHoldResponse\x12N\n" +
+	"\tAskPermit\x12\x1f.tierq.peer.v1.AskPermitRequest\x1a .tierq.peer.v1.AskPermitResponseB0Z.github.com/tierq/tierq/host/peer/peerv1;peerv1b\x06proto3"
 
 var (
 	file_peerv1_limit_proto_rawDescOnce sync.Once
@@ -487,7 +635,7 @@ func file_peerv1_limit_proto_rawDescGZIP() []byte {
 	return file_peerv1_limit_proto_rawDescData
 }
 
-var file_peerv1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_peerv1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_peerv1_limit_proto_goTypes = []any{
 	(*TakeTokensRequest)(nil),  // 0: tierq.peer.v1.TakeTokensRequest
 	(*TakeTokensResponse)(nil), // 1: tierq.peer.v1.TakeTokensResponse
@@ -495,16 +643,20 @@ var file_peerv1_limit_proto_goTypes = []any{
 	(*ReadLimitResponse)(nil),  // 3: tierq.peer.v1.ReadLimitResponse
 	(*CopyHoldRequest)(nil),    // 4: tierq.peer.v1.CopyHoldRequest
 	(*CopyHoldResponse)(nil),   // 5: tierq.peer.v1.CopyHoldResponse
+	(*AskPermitRequest)(nil),   // 6: tierq.peer.v1.AskPermitRequest
+	(*AskPermitResponse)(nil),  // 7: tierq.peer.v1.AskPermitResponse
 }
 var file_peerv1_limit_proto_depIdxs = []int32{
 	0, // 0: tierq.peer.v1.LimitService.TakeTokens:input_type -> tierq.peer.v1.TakeTokensRequest
 	2, // 1: tierq.peer.v1.LimitService.ReadLimit:input_type -> tierq.peer.v1.ReadLimitRequest
 	4, // 2: tierq.peer.v1.LimitService.CopyHold:input_type -> tierq.peer.v1.CopyHoldRequest
-	1, // 3: tierq.peer.v1.LimitService.TakeTokens:output_type -> tierq.peer.v1.TakeTokensResponse
-	3, // 4: tierq.peer.v1.LimitService.ReadLimit:output_type -> tierq.peer.v1.ReadLimitResponse
-	5, // 5: tierq.peer.v1.LimitService.CopyHold:output_type -> tierq.peer.v1.CopyHoldResponse
-	3, // [3:6] is the sub-list for method output_type
-	0, // [0:3] is the sub-list for method input_type
+	6, // 3: tierq.peer.v1.LimitService.AskPermit:input_type -> tierq.peer.v1.AskPermitRequest
+	1, // 4: tierq.peer.v1.LimitService.TakeTokens:output_type -> tierq.peer.v1.TakeTokensResponse
+	3, // 5: tierq.peer.v1.LimitService.ReadLimit:output_type -> tierq.peer.v1.ReadLimitResponse
+	5, // 6: tierq.peer.v1.LimitService.CopyHold:output_type -> tierq.peer.v1.CopyHoldResponse
+	7, // 7: tierq.peer.v1.LimitService.AskPermit:output_type -> tierq.peer.v1.AskPermitResponse
+	4, // [4:8] is the sub-list for method output_type
+	0, // [0:4] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -521,7 +673,7 @@ func file_peerv1_limit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_limit_proto_rawDesc), len(file_peerv1_limit_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

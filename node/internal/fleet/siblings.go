@@ -68,6 +68,14 @@ func (s siblings) SendHold(ctx context.Context, group string, to int) error {
 	return err
 }
 
+func (s siblings) AskPermit(ctx context.Context, group string, r home.PermitRequest) (bool, error) {
+	out, err := atHome(ctx, s.m, limitClient.AskPermit, &peerv1.AskPermitRequest{
+		Shard: s.shardOf(0), Group: group, Partition: r.Partition, Want: r.Want, InUse: r.InUse,
+		Impatient: r.Impatient, QuietIn: int64(r.QuietIn),
+	})
+	return out.GetGranted(), err
+}
+
 func (s siblings) FirstLimit(ctx context.Context, group string) (home.GroupLimit, error) {
 	out, err := atHome(ctx, s.m, limitClient.ReadLimit, &peerv1.ReadLimitRequest{Shard: s.shardOf(0), Group: group})
 	return home.GroupLimit{

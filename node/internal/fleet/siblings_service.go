@@ -78,3 +78,17 @@ func (s limitService) CopyHold(
 	})
 	return connect.NewResponse(&peerv1.CopyHoldResponse{}), peer.ToConnect(err)
 }
+
+func (s limitService) AskPermit(
+	ctx context.Context, req *connect.Request[peerv1.AskPermitRequest],
+) (*connect.Response[peerv1.AskPermitResponse], error) {
+	r := req.Msg
+	part, err := s.m.Wake(ctx, r.Shard)
+	if err != nil {
+		return nil, peer.ToConnect(err)
+	}
+	granted, err := part.GrantPermit(ctx, r.Group, home.PermitRequest{
+		Partition: r.Partition, Want: r.Want, InUse: r.InUse, Impatient: r.Impatient, QuietIn: time.Duration(r.QuietIn),
+	})
+	return connect.NewResponse(&peerv1.AskPermitResponse{Granted: granted}), peer.ToConnect(err)
+}

@@ -43,6 +43,7 @@ func (r *run) split(ctx context.Context, letters []*tierqv1.Message) (batches []
 			return batches, err
 		}
 		m = moved(m, to)
+		m.Origin = letter.IdempotencyKeyIn(r.source.queue.Name)
 		// The zero byte keeps the id apart from those that SQS allows.
 		m.DedupID = fmt.Appendf(nil, "\x00move/%d/%d",
 			r.source.queue.Shards[letter.GetPartition()], letter.GetAddress())

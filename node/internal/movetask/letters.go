@@ -81,6 +81,7 @@ func (l letter) asDead() *tierqv1.DeadLetter {
 // other messages of its key.
 func (l letter) returned(from string, to catalog.Queue) (_ queue.Message, partition uint32) {
 	m := outbox.Original(messageOf(l))
+	bringPast(&m, from, l.BrowsedMessage)
 	m.DedupID = fmt.Appendf(nil, "%s/%d/%d/%d", from, l.GetPartition(), l.GetAddress(), l.GetPublishedUnixMs())
 	n := uint32(len(to.Shards))
 	if len(m.Key) > 0 && (to.Options.Ordering == queue.OrderKey || l.header(outbox.HeaderQueue) != to.Name) {
@@ -93,6 +94,8 @@ func (l letter) returned(from string, to catalog.Queue) (_ queue.Message, partit
 type movedLetters struct {
 	api.Services
 	source string
+	// returning says that the letters are read for a redrive, which takes their histories along.
+	returning bool
 	// Redrive has the selection, and the time from which the least age counts.
 	catalog.Redrive
 }
@@ -139,7 +142,7 @@ func (m movedLetters) takesDeath(address, unixMs uint64) bool {
 func (m movedLetters) page(ctx context.Context, from place, most int, bodies bool) (_ []letter, next uint64, _ error) {
 	request := &tierqv1.BrowseRequest{
 		Queue: m.DeadLetterQueue, Partition: &from.partition, FromAddress: from.address, Limit: uint32(most),
-		Filter: m.filter(),
+		Filter: m.filter(), WithHistory: m.returning,
 	}
 	if m.OlderMs > 0 || len(m.Addresses) > filteredAddresses {
 		request.Limit = maxPage
@@ -170,11 +173,16 @@ func (m movedLetters) page(ctx context.Context, from place, most int, bodies boo
 	return letters, out.GetNextAddress(), nil
 }
 
-// remove takes letters out of the dead-letter queue, and counts those that were still there.
-func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter) (uint64, error) {
+// remove takes letters out of the dead-letter queue, and counts those that were still there. movedTo has the new ids
+// of the letters that have returned.
+func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter, movedTo map[place]string) (uint64, error) {
+	moves := make([][]queue.Move, len(from.Shards))
 	addresses, errs := make([][]queue.Address, len(from.Shards)), make([]error, len(from.Shards))
 	for _, l := range letters {
 		addresses[l.GetPartition()] = append(addresses[l.GetPartition()], queue.Address(l.GetAddress()))
+		if to := movedTo[l.place()]; to != "" {
+			moves[l.GetPartition()] = append(moves[l.GetPartition()], queue.Move{Address: queue.Address(l.GetAddress()), To: to})
+		}
 	}
 	var removed atomic.Uint64
 	var removals sync.WaitGroup
@@ -183,7 +191,7 @@ func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter
 			continue
 		}
 		removals.Go(func() {
-			res, err := c(ctx, from.Shards[p], &queue.Retention{Stamp: 1, Remove: list})
+			res, err := c(ctx, from.Shards[p], &queue.Retention{Stamp: 1, Remove: list, Moves: moves[p]})
 			errs[p] = err
 			for _, state := range res.Acks {
 				if state == queue.AckDone {

@@ -372,9 +372,9 @@ func (r *messageMove) repeatBatch(ctx context.Context) error {
 // carry copies the recorded batch, and removes the originals of the copies that are stored. The batch stays recorded
 // unless each of its messages is then known to be in one queue only.
 func (r *messageMove) carry(ctx context.Context, in groupPart, batch []found, repeat bool) error {
-	c := moveTarget{r.Options, r.record, r.target}.store(ctx, batch, r.at.Batch.TargetPartitions, repeat)
+	c := moveTarget{r.Options, r.record, r.target, r.source.Name}.store(ctx, batch, r.at.Batch.TargetPartitions, repeat)
 	if len(c.stored) > 0 {
-		if err := r.removeOriginals(ctx, in, c.stored); err != nil {
+		if err := r.removeOriginals(ctx, in, c.stored, c.moves); err != nil {
 			return err
 		}
 	}
@@ -385,7 +385,8 @@ func (r *messageMove) carry(ctx context.Context, in groupPart, batch []found, re
 	return c.err
 }
 
-func (r *messageMove) removeOriginals(ctx context.Context, in groupPart, addresses []uint64) error {
+func (r *messageMove) removeOriginals(ctx context.Context, in groupPart, addresses []uint64,
+	moves []queue.Move) error {
 	asking, cancel := context.WithTimeout(ctx, 2*stepTimeout)
 	defer cancel()
 	if err := r.Member.MayLeave(asking, r.source); err != nil {
@@ -394,12 +395,11 @@ func (r *messageMove) removeOriginals(ctx context.Context, in groupPart, address
 	if _, ok := r.Member.View().QueueByID(r.source.ID); !ok { // Its name may be another queue's by now.
 		return code.New(code.UnknownQueue, "")
 	}
-	if in.group == "" {
-		list := make([]queue.Address, len(addresses))
-		for i, a := range addresses {
-			list[i] = queue.Address(a)
-		}
-		_, err := r.Carry(asking, r.source.Shards[in.partition], &queue.Retention{Stamp: 1, Remove: list})
+	record := &queue.Retention{Stamp: 1, Moves: moves} // A move counts only once its group has finished the message.
+	for i := 0; in.group == "" && i < len(addresses); i++ {
+		record.Remove = append(record.Remove, queue.Address(addresses[i]))
+	}
+	if _, err := r.Carry(asking, r.source.Shards[in.partition], record); err != nil || in.group == "" {
 		return err
 	}
 	if r.source.ID == r.target.ID { // The target group may have the originals too, and would get them twice.

@@ -174,7 +174,7 @@ func (c messageChoice) page(ctx context.Context, in groupPart, from, end uint64,
 	bodies bool) (page []found, next uint64, _ error) {
 	request := &tierqv1.FindMessagesRequest{
 		Queue: in.queue, Group: in.group, Partition: &in.partition, Query: c.query, FromAddress: from,
-		Limit: uint32(most),
+		Limit: uint32(most), WithHistory: bodies,
 	}
 	if !bodies {
 		request.MaxBodyBytes = new(uint32)

@@ -23,6 +23,7 @@ type moveTarget struct {
 	Options
 	move  catalog.MessageMove
 	queue catalog.Queue
+	from  string // the name of the source
 }
 
 func fitsInto(q catalog.Queue, m found) bool {
@@ -36,6 +37,7 @@ func fitsInto(q catalog.Queue, m found) bool {
 // again.
 func (t moveTarget) copyOf(f found, now queue.Stamp) queue.Message {
 	m := messageOf(f)
+	bringPast(&m, t.from, f.BrowsedMessage)
 	m.VisibleAt, m.ExpiresAt = queue.Stamp(f.GetVisibleUnixMs()), queue.EndlessLife
 	if f.isDead() {
 		now = queue.Stamp(f.GetPublishedUnixMs())
@@ -53,6 +55,7 @@ func (t moveTarget) copyOf(f found, now queue.Stamp) queue.Message {
 type share struct {
 	originals []found
 	copies    []queue.Message
+	moves     []queue.Move // where the originals have gone
 	// After an error the share may be stored, unless it is absent.
 	err    error
 	absent bool
@@ -61,9 +64,10 @@ type share struct {
 // copied is the outcome of the publishes of a batch.
 type copied struct {
 	stored []uint64 // addresses in the source, ascending
-	absent int      // the messages that the target certainly lacks
-	unsure bool     // the target may have some of the other messages
-	err    error    // why not all are stored
+	moves  []queue.Move
+	absent int   // the messages that the target certainly lacks
+	unsure bool  // the target may have some of the other messages
+	err    error // why not all are stored
 }
 
 // store copies messages into the first partitions of the target. repeat says that an earlier try may have stored them.
@@ -96,7 +100,7 @@ func (t moveTarget) store(ctx context.Context, messages []found, partitions uint
 	for _, p := range slices.Sorted(maps.Keys(shares)) {
 		switch s := shares[p]; {
 		case s.err == nil:
-			out.stored = append(out.stored, addressesOf(s.originals)...)
+			out.stored, out.moves = append(out.stored, addressesOf(s.originals)...), append(out.moves, s.moves...)
 		case s.absent:
 			out.absent, out.err = out.absent+len(s.originals), cmp.Or(out.err, s.err)
 		default:
@@ -126,6 +130,10 @@ func (t moveTarget) storeShare(ctx context.Context, partition uint32, s *share, 
 		absent, err = true, t.refusal(partition, res.Publishes[0].Code)
 	case buries:
 		err = bury(ctx, in, s.originals, res.Publishes[0].Messages)
+	}
+	for i := 0; err == nil && i < len(s.originals); i++ {
+		to := queue.JobID(t.queue.Name, partition, res.Publishes[0].Messages[i].Address)
+		s.moves = append(s.moves, queue.Move{Address: queue.Address(s.originals[i].GetAddress()), Group: t.move.Group, To: to})
 	}
 	if buries && (err == nil || absent) {
 		in.resume(ctx)

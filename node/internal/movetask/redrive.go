@@ -56,7 +56,8 @@ type redrive struct {
 
 func newRedrive(o Options, source catalog.Queue, record catalog.Redrive) *redrive {
 	r := &redrive{
-		Options: o, moved: movedLetters{o.Services, source.Name, record}, source: source, at: record.RedriveProgress,
+		Options: o, moved: movedLetters{o.Services, source.Name, true, record}, source: source,
+		at:        record.RedriveProgress,
 		cancelled: make(chan struct{}), recount: true, doubt: record.Counted && len(record.MovedEnds) > 0,
 	}
 	r.cancel = sync.OnceFunc(func() { close(r.cancelled) })

@@ -15,6 +15,7 @@ import (
 type parcel struct {
 	letters []letter
 	publish queue.Publish
+	ids     []string // of the stored messages
 	err     error
 }
 
@@ -49,7 +50,7 @@ func (r *redrive) returnLetters(ctx context.Context, letters []letter) (tooLarge
 			return 0, err
 		}
 	}
-	removed, err := remove(ctx, r.Carry, r.dead, stored)
+	removed, err := remove(ctx, r.Carry, r.dead, stored, newIDs(parcels))
 	r.at.Redriven += removed
 	switch {
 	case err != nil:
@@ -95,7 +96,7 @@ func (r *redrive) send(ctx context.Context, parcels map[uint32]*parcel) (stored 
 	defer cancel()
 	var publishes sync.WaitGroup
 	for partition, p := range parcels {
-		publishes.Go(func() { p.err = r.publish(ctx, partition, p.publish) })
+		publishes.Go(func() { p.ids, p.err = r.publish(ctx, partition, p.publish) })
 	}
 	publishes.Wait()
 	for _, p := range parcels {
@@ -109,12 +110,23 @@ func (r *redrive) send(ctx context.Context, parcels map[uint32]*parcel) (stored 
 	return stored, failed
 }
 
-func (r *redrive) publish(ctx context.Context, partition uint32, p queue.Publish) (err error) {
+func (r *redrive) publish(ctx context.Context, partition uint32, p queue.Publish) (ids []string, err error) {
 	if p.Whole = r.returnsWhole(); !p.Whole {
 		p.Messages, err = r.withoutTimes(p.Messages, r.source)
 	}
 	if err == nil {
-		_, err = r.carryTo(ctx, r.source, partition, p)
+		ids, err = r.carryTo(ctx, r.source, partition, p)
 	}
-	return err
+	return ids, err
+}
+
+// newIDs returns the ids that the letters of some parcels have got, by their places in the dead-letter queue.
+func newIDs(parcels map[uint32]*parcel) map[place]string {
+	ids := map[place]string{}
+	for _, p := range parcels {
+		for i, id := range p.ids {
+			ids[p.letters[i].place()] = id
+		}
+	}
+	return ids
 }

@@ -105,7 +105,7 @@ func (s service) PurgeMovedLetters(ctx context.Context, req *connect.Request[tie
 	next, err := sel.walk(ctx, place{m.GetFromPartition(), m.GetFromAddress()}, false,
 		func() int { return int(limit - out.Purged) },
 		func(letters []letter) error {
-			n, err := remove(ctx, s.Carry, sel.dead, letters)
+			n, err := remove(ctx, s.Carry, sel.dead, letters, nil)
 			out.Purged += n
 			return err
 		})

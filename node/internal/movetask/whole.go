@@ -27,6 +27,13 @@ func messageOf(c content) queue.Message {
 	return m
 }
 
+// bringPast gives a copy the idempotency key and the history of its original in a queue.
+func bringPast(m *queue.Message, from string, original *tierqv1.BrowsedMessage) {
+	id := tierqv1.JobID{Queue: from, Partition: original.GetPartition(), Address: original.GetAddress(),
+		PublishedUnixMs: original.GetPublishedUnixMs()}
+	m.Bring(from, cmp.Or(original.GetIdempotencyKey(), id.String()), original.GetHistory())
+}
+
 // returnsWhole says whether every host takes a publish with Whole.
 //
 // That needs format level 8.
@@ -49,18 +56,19 @@ func (o Options) withoutTimes(letters []queue.Message, to catalog.Queue) ([]queu
 	return letters, nil
 }
 
-// carryTo publishes letters in a partition. It returns how many are stored, and why the next one is not.
-func (o Options) carryTo(ctx context.Context, to catalog.Queue, partition uint32, p queue.Publish) (int, error) {
+// carryTo publishes letters in a partition. It returns the ids of those that are stored, and why the next one is not.
+func (o Options) carryTo(ctx context.Context, to catalog.Queue, partition uint32, p queue.Publish) ([]string, error) {
 	res, err := o.Carry(ctx, to.Shards[partition], &queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{p}})
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	stored, c := 0, res.Publishes[0].Code
+	var stored []string
+	c := res.Publishes[0].Code
 	for _, m := range res.Publishes[0].Messages {
 		if c = m.Code; c != code.OK {
 			break
 		}
-		stored++
+		stored = append(stored, queue.JobID(to.Name, partition, m.Address))
 	}
 	switch {
 	case c == code.OK:

@@ -384,7 +384,7 @@ func publishSize(p *queue.Publish) int {
 }
 
 func messageSize(m *queue.Message) int {
-	n := messageOverhead + len(m.Body) + len(m.Key) + len(m.DedupID)
+	n := messageOverhead + len(m.Body) + len(m.Key) + len(m.DedupID) + len(m.Origin) + len(m.History)
 	for _, h := range m.Headers {
 		n += len(h.Name) + len(h.Value)
 	}

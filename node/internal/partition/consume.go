@@ -16,7 +16,7 @@ import (
 func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([]api.Delivery, error) {
 	req := home.ReceiveRequest{Max: r.Max, MaxBytes: r.MaxBytes, Wait: r.Wait, Consumer: r.Consumer, Patient: patient}
 	req.KeepTurn, req.OnePerKey, req.Conclusive = r.KeepTurn, r.OnePerKey, r.MinIndex != 0
-	req.MaxPerKey = int(min(r.MaxPerKey, home.MaxReceive))
+	req.MaxPerKey, req.CountExpiry = int(min(r.MaxPerKey, home.MaxReceive)), r.CountExpiry
 	if answer := admission.AnswerOf(ctx); answer != nil {
 		req.Memory = answer
 	}

@@ -26,7 +26,11 @@ func (g Group) LiftHolds(ctx context.Context, r api.LiftHolds) (_ *tierqv1.LiftH
 	if err == nil && !r.WholeGroup {
 		keys, err = g.p.keeper.LiftHolds(ctx, g.info.Name, home.Lift{Key: r.Key, All: r.All})
 	}
-	return &tierqv1.LiftHoldsResponse{Keys: uint64(keys), WholeGroup: own > 0}, g.p.withHome(g.info.Name, err)
+	out := &tierqv1.LiftHoldsResponse{Keys: uint64(keys), WholeGroup: own > 0}
+	if err == nil && r.Refill {
+		out.Refilled, err = g.p.keeper.RefillKey(ctx, g.info.Name, r.Key)
+	}
+	return out, g.p.withHome(g.info.Name, err)
 }
 
 // holdOn returns the hold that keeps a key's messages back, or nil. The group's hold hides that of the key.

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/tierq/tierq/node/api"
@@ -31,6 +32,17 @@ func (p *Partition) LookupPublish(r api.LookupPublish) (queue.PublishLookup, boo
 	}
 	_, exists, err := p.reader.Message(found.Address)
 	return found, exists, p.readFault(err)
+}
+
+// Job reads the state and the history of one message.
+func (p *Partition) Job(a queue.Address) (queue.Job, error) {
+	meta := p.reader.Meta()
+	if a > meta.Last {
+		return queue.Job{}, code.New(code.UnknownMessage, "id: partition %d has had only %d messages: check the id, and "+
+			"whether the queue was deleted and created again", meta.Options.Partition, uint64(meta.Last))
+	}
+	job, err := p.reader.Job(a, cmp.Or(p.raft.Stamp(), meta.Clock))
+	return job, p.readFault(err)
 }
 
 // Purge runs at the leader's host, one purge at a time, so that it can tell how many messages went.

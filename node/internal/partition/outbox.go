@@ -42,13 +42,18 @@ func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue
 	}
 }
 
-// RemoveLetters purges single messages of a dead-letter queue, on any replica.
-func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address) (queue.Result, error) {
+// KeepsPasts says whether the shard stores histories, idempotency keys and moves. It raises the level if it can.
+func (p *Partition) KeepsPasts(ctx context.Context) bool {
+	return p.needLevel(ctx, queue.LevelEnds, "histories") == nil
+}
+
+// RemoveLetters purges single messages of a dead-letter queue and records where messages have moved, on any replica.
+func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address, moves ...queue.Move) (queue.Result, error) {
 	if err := p.needLevel(ctx, queue.LevelLimits, "removals of dead letters"); err != nil {
 		return queue.Result{}, err
 	}
-	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Remove: letters})
-	if err != nil {
+	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Remove: letters, Moves: moves})
+	if err != nil || len(letters) == 0 {
 		return res, err
 	}
 	return res, p.awaitHomes(ctx, p.reader.Groups()...)

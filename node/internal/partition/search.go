@@ -57,7 +57,7 @@ func (p *Partition) Search(ctx context.Context, turns SearchTurns, s queue.Searc
 		all.Seen, all.Matched, all.Passed = all.Seen+f.Seen, all.Matched+f.Matched, all.Passed+f.Passed
 		all.Span, all.Next = f.Span, f.Next
 		for i := range f.Messages {
-			s.Limit, s.MaxBytes = s.Limit-1, s.MaxBytes-f.Messages[i].Bytes()
+			s.Limit, s.MaxBytes = s.Limit-1, s.MaxBytes-f.Messages[i].Bytes()-len(f.Messages[i].History)
 		}
 		full := !s.Count && (s.Limit <= 0 || s.MaxBytes <= 0)
 		if full || f.Next == 0 || all.Passed >= searchBytes || short(ctx) || time.Now().After(end) {

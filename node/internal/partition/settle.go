@@ -32,7 +32,7 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 	}
 	delayed := r.Kind == api.SettleRelease && r.Delay != nil
 	// The others need a command only if their leases are recorded.
-	if delayed || r.Kind != api.SettleRelease && r.Kind != api.SettleUnseen {
+	if delayed || r.Reason != "" || r.Kind != api.SettleRelease && r.Kind != api.SettleUnseen {
 		if g.Home == p.self { // Any other replica only names the home, however slow its own way to the quorum is.
 			if err := p.mayCommit(); err != nil {
 				return nil, err
@@ -91,10 +91,11 @@ func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResul
 	}
 	switch r.Kind {
 	case api.SettleAck:
-		o := home.AckOptions{Patient: r.Patient, AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease}
+		o := home.AckOptions{Patient: r.Patient, AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease, Late: r.Late}
 		return k.AckWith(ctx, r.Group, r.Receipts, o)
 	case api.SettleRelease:
 		o := home.ReleaseOptions{Hold: holds[r.Hold], Unsent: r.Unsent}
+		o.Reason, o.GiveUpAfter, o.Worker = r.Reason, r.GiveUpAfter, r.Worker
 		if r.Delay != nil {
 			o.Delay = *r.Delay
 		}
@@ -102,7 +103,7 @@ func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResul
 	case api.SettleNack:
 		items := make([]home.NackItem, len(r.Receipts))
 		for i, rc := range r.Receipts {
-			items[i] = home.NackItem{Receipt: rc, Reason: r.Reason}
+			items[i] = home.NackItem{Receipt: rc, Reason: r.Reason, Detail: r.Detail, Worker: r.Worker}
 			if r.Delay != nil {
 				items[i].Delay, items[i].HasDelay = *r.Delay, true
 			}
@@ -111,7 +112,7 @@ func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResul
 	case api.SettleReject:
 		items := make([]home.RejectItem, len(r.Receipts))
 		for i, rc := range r.Receipts {
-			items[i] = home.RejectItem{Receipt: rc, Reason: r.Reason}
+			items[i] = home.RejectItem{Receipt: rc, Reason: r.Reason, Detail: r.Detail, Worker: r.Worker}
 		}
 		return k.Reject(ctx, r.Group, items)
 	case api.SettleUnseen:

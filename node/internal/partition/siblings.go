@@ -34,6 +34,15 @@ func (p *Partition) GrantTokens(ctx context.Context, group string, r home.TokenR
 	return grant, p.withHome(group, err)
 }
 
+// GrantPermit is home.Keeper.GrantPermit.
+func (p *Partition) GrantPermit(ctx context.Context, group string, r home.PermitRequest) (bool, error) {
+	if _, err := p.FindGroup(ctx, group); err != nil {
+		return false, err
+	}
+	granted, err := p.keeper.GrantPermit(ctx, group, r)
+	return granted, p.withHome(group, err)
+}
+
 // CopyHold is home.Keeper.CopyHold.
 func (p *Partition) CopyHold(ctx context.Context, group string, read func() (time.Duration, error)) error {
 	if _, err := p.FindGroup(ctx, group); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/tierq/tierq/node/internal/admission"
 	"github.com/tierq/tierq/node/internal/apierror"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -55,6 +56,7 @@ type Groups interface {
 type Options struct {
 	Queues Queues
 	Groups Groups
+	Jobs   tierqv1connect.JobServiceHandler
 	// Guard checks tokens and quotas. It sees each request under the path of the request's call in tierq.v1.
 	Guard func(http.Handler) http.Handler
 	// Gate is the budget of requests, and Tenant names the account of a guarded request; "" is the default tenant.
@@ -108,6 +110,7 @@ type call struct {
 	*front
 	route  *route
 	queue  string
+	jobID  string
 	query  query
 	header http.Header
 	// connection ends when the client leaves. The context of a handler can also end for a revoked token.
@@ -118,17 +121,23 @@ type callKey struct{}
 
 func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	queue, route := routeOf(r.URL)
+	method := http.MethodPost
+	jobID, ofJob := strings.CutPrefix(r.URL.Path, jobsPath)
+	if ofJob {
+		queue, _, _ = strings.Cut(jobID, "/")
+		route, method = jobRoute, http.MethodGet
+	}
 	switch {
 	case r.URL.Path == openAPIPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 		write(w, http.StatusOK, "application/yaml", openAPI)
 	case route == nil:
 		f.refuseRoute(w, http.StatusNotFound, "path: use POST "+queuesPath+"QUEUE/ and one of "+routeNames()+
-			"; GET "+openAPIPath+" describes them")
-	case r.Method != http.MethodPost:
-		w.Header().Set("Allow", http.MethodPost)
-		f.refuseRoute(w, http.StatusMethodNotAllowed, "method: use POST, as `curl -X POST` does")
+			", or GET "+jobsPath+"ID; GET "+openAPIPath+" describes them")
+	case r.Method != method:
+		w.Header().Set("Allow", method)
+		f.refuseRoute(w, http.StatusMethodNotAllowed, "method: use "+method+", as `curl -X "+method+"` does")
 	default:
-		c := &call{front: f, route: route, queue: queue, header: r.Header, connection: r.Context()}
+		c := &call{front: f, route: route, queue: queue, jobID: jobID, header: r.Header, connection: r.Context()}
 		r = r.WithContext(context.WithValue(r.Context(), callKey{}, c))
 		r.URL = &url.URL{Path: route.procedure, RawQuery: r.URL.RawQuery}
 		f.guarded.ServeHTTP(w, r)

@@ -27,6 +27,7 @@ type published struct {
 	Duplicate  bool   `json:"duplicate"`
 	DataCopies uint32 `json:"data_copies,omitempty"`
 	Warning    string `json:"warning,omitempty"`
+	ID         string `json:"id"`
 }
 
 func publish(ctx context.Context, c *call, w http.ResponseWriter) *failure {
@@ -52,6 +53,7 @@ func publish(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	answer := published{
 		Partition: r.GetPartition(), Address: r.GetAddress(), Duplicate: r.GetDuplicate(),
 		DataCopies: resp.GetDataCopies(),
+		ID:         tierqv1.JobID{Queue: c.queue, Partition: r.GetPartition(), Address: r.GetAddress()}.String(),
 	}
 	if resp.GetWarning() != 0 {
 		answer.Warning = code.Code(resp.GetWarning()).String()

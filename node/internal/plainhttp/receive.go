@@ -18,7 +18,7 @@ import (
 var noBody = &admission.Procedure{Raw: &admission.Raw{
 	Decode: func(data []byte, _ proto.Message) error {
 		if !isEmpty(data) {
-			return code.New(code.InvalidArgument, "body: a receive takes none: put its parameters in the URL")
+			return code.New(code.InvalidArgument, "body: this call takes none: put its parameters in the URL")
 		}
 		return nil
 	},
@@ -56,6 +56,9 @@ type message struct {
 	Seq            uint64 `json:"seq,omitempty,string"`
 
 	MaxInFlightPerKey uint32 `json:"max_in_flight_per_key,omitempty"`
+
+	ID             string `json:"id"`
+	IdempotencyKey string `json:"idempotency_key"`
 }
 
 type header struct {
@@ -71,6 +74,7 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 		LeaseMs: q.millis("lease"), Consumer: q.text("consumer"), Forward: true,
 		MaxBytes: uint32(q.number("max_bytes", 32)), Partition: q.partition(), MinIndex: q.number("min_index", 64),
 		OnePerKey: q.flag("one_per_key"), KeepTurn: q.flag("keep_turn"), MaxPerKey: q.count("max_per_key"),
+		CountExpiry: q.flag("count_expiry"),
 	}
 	if req.GetLeaseMs() == 0 {
 		req.LeaseMs = nil // As for `tierq receive`, 0 means the group's lease.
@@ -81,7 +85,7 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	}
 	answer := received{Messages: []message{}, Warning: resp.GetWarning()}
 	for _, m := range resp.GetMessages() {
-		answer.Messages = append(answer.Messages, messageOf(m))
+		answer.Messages = append(answer.Messages, messageOf(c.queue, m))
 	}
 	if c.connection.Err() != nil {
 		// A client that has only closed its sending side still reads the failure.
@@ -93,16 +97,16 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	return failed
 }
 
-func messageOf(m *tierqv1.Message) message {
+func messageOf(queue string, m *tierqv1.Message) message {
 	out := message{
+		ID:             tierqv1.JobID{Queue: queue, Partition: m.GetPartition(), Address: m.GetAddress()}.String(),
+		IdempotencyKey: m.IdempotencyKeyIn(queue), FirstDelivered: optionalTime(m.GetFirstDeliveredUnixMs()),
+
 		Receipt: m.GetReceipt(), Partition: m.GetPartition(), Address: m.GetAddress(), Attempt: m.GetAttempt(),
 		LeaseMs: uint32(m.GetLeaseMs()), LastFailure: m.GetLastFailure(), Priority: m.GetPriority(),
 		MaxInFlightPerKey: m.GetMaxInFlightPerKey(),
 		Published:         timeText(m.GetPublishedUnixMs()), Round: m.GetRound(),
 		ProducerID: m.GetProducerId(), Seq: m.GetSeq(),
-	}
-	if at := m.GetFirstDeliveredUnixMs(); at != 0 {
-		out.FirstDelivered = timeText(at)
 	}
 	out.Body, out.BodyBase64 = textOrBytes(m.GetBody())
 	if len(m.GetKey()) > 0 {

@@ -28,6 +28,39 @@ const (
 
 var receiptsBody = &admission.Procedure{Raw: &admission.Raw{Measure: measureReceipts, Decode: decodeReceipts}}
 
+// failureBody is receiptsBody with the further field "detail", whose text is too long for a URL.
+var failureBody = &admission.Procedure{Raw: &admission.Raw{Measure: measureFailure, Decode: decodeFailure}}
+
+var detailField = []byte(`"detail"`)
+
+func measureFailure(data []byte) (int, error) {
+	if !bytes.Contains(data, detailField) || len(data) > maxReceiptsBytes {
+		return measureReceipts(data)
+	}
+	return 3*len(data) + min(bytes.Count(data, []byte{','})+1, maxReceipts)*receiptCost, nil
+}
+
+// decodeFailure takes the detail out of a body, and leaves the rest to decodeReceipts, which names all other faults.
+func decodeFailure(data []byte, msg proto.Message) error {
+	var body struct {
+		Receipts json.RawMessage `json:"receipts,omitempty"`
+		Detail   *string         `json:"detail,omitempty"`
+	}
+	strict := json.NewDecoder(bytes.NewReader(data))
+	strict.DisallowUnknownFields()
+	if bytes.Contains(data, detailField) && json.Valid(data) && strict.Decode(&body) == nil {
+		if m := msg.ProtoReflect(); body.Detail != nil {
+			m.Set(m.Descriptor().Fields().ByName("detail"), protoreflect.ValueOfString(*body.Detail))
+		}
+		body.Detail = nil
+		data, _ = json.Marshal(body) // It has only valid JSON.
+	}
+	if _, err := measureReceipts(data); err != nil {
+		return err
+	}
+	return decodeReceipts(data, msg)
+}
+
 // measureReceipts counts by the commas, of which a receipt has none.
 func measureReceipts(data []byte) (int, error) {
 	n := bytes.Count(data, []byte{','}) + 1
@@ -89,7 +122,7 @@ func ack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Ack, &tierqv1.AckRequest{
 		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
-		LiveLease: q.flag("live_lease"), Patient: q.flag("patient"),
+		LiveLease: q.flag("live_lease"), Patient: q.flag("patient"), Late: q.flag("late"),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -98,7 +131,7 @@ func nack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Nack, &tierqv1.NackRequest{
 		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
-		DelayMs: q.millis("delay"), Reason: q.reason(),
+		DelayMs: q.millis("delay"), Reason: q.reason(), Worker: q.text("worker"),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -109,6 +142,7 @@ func release(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
 		DelayMs: orZero(q.millis("delay")), Hold: q.text("hold"), Leaving: q.text("leaving"),
 		Partition: q.partition(), Unsent: q.flag("unsent"), AtLeaseEnd: q.flag("at_lease_end"),
+		Reason: q.reason(), GiveUpAfterMs: orZero(q.millis("give_up_after")), Worker: q.text("worker"),
 	})
 	return answerSettle(w, resp, failed)
 }
@@ -117,7 +151,7 @@ func reject(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Reject, &tierqv1.RejectRequest{
 		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true, AcrossHomes: q.acrossHomes(),
-		Reason: q.reason(),
+		Reason: q.reason(), Worker: q.text("worker"),
 	})
 	return answerSettle(w, resp, failed)
 }

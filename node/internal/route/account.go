@@ -13,6 +13,8 @@ func ProtoAccount(a *queue.Account) *tierqv1.GroupAccount {
 	out := &tierqv1.GroupAccount{
 		Ready: a.Ready, InFlight: a.InFlight, Retrying: a.Retrying, Delayed: a.Delayed, Blocked: a.Blocked,
 		Dead: a.Dead, LookAheadFull: a.LookAheadFull, Estimated: a.Estimated, Throttled: a.Throttled,
+		Unhandled: a.Unhandled, UnhandledSinceUnixMs: uint64(a.UnhandledSince), UnhandledReason: a.UnhandledReason,
+		Suspects: a.Suspects,
 	}
 	for priority, n := range a.ByPriority {
 		addOfPriority(out, uint32(priority), n)
@@ -39,6 +41,8 @@ func FitAccount(a *tierqv1.GroupAccount, g *tierqv1.Group) *tierqv1.GroupAccount
 	account := queue.Account{
 		Ready: a.Ready, InFlight: g.InFlight, Retrying: a.Retrying, Delayed: a.Delayed, Blocked: a.Blocked,
 		LookAheadFull: a.LookAheadFull, Estimated: a.Estimated, Throttled: a.Throttled,
+		Unhandled: a.Unhandled, UnhandledSince: queue.Stamp(a.UnhandledSinceUnixMs), UnhandledReason: a.UnhandledReason,
+		Suspects: a.Suspects,
 	}
 	for priority := range account.ByPriority {
 		account.ByPriority[priority] = a.ByPriority[uint32(priority)]
@@ -61,6 +65,11 @@ func SumAccounts[Part interface{ GetAccount() *tierqv1.GroupAccount }](parts []P
 		sum.Blocked += a.Blocked
 		sum.Dead += a.Dead
 		sum.Throttled += a.Throttled
+		sum.Suspects += a.Suspects
+		if a.Unhandled > 0 && (sum.Unhandled == 0 || a.UnhandledSinceUnixMs < sum.UnhandledSinceUnixMs) {
+			sum.UnhandledSinceUnixMs, sum.UnhandledReason = a.UnhandledSinceUnixMs, a.UnhandledReason
+		}
+		sum.Unhandled += a.Unhandled
 		for priority, n := range a.ByPriority {
 			addOfPriority(sum, priority, n)
 		}

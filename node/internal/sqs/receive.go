@@ -65,7 +65,7 @@ func (c *call) receiveOf(q target) (*tierqv1.ReceiveRequest, time.Duration, erro
 	if err != nil {
 		return nil, 0, err
 	}
-	m := &tierqv1.ReceiveRequest{Queue: q.Name, MaxMessages: uint32(count), Forward: true}
+	m := &tierqv1.ReceiveRequest{Queue: q.Name, MaxMessages: uint32(count), Forward: true, CountExpiry: true}
 	if c.peeks() {
 		m.LeaseMs = new(uint64(attemptTimeout.Milliseconds()))
 	} else if c.VisibilityTimeout != nil {

@@ -39,6 +39,8 @@ const (
 	LimitServiceReadLimitProcedure = "/tierq.peer.v1.LimitService/ReadLimit"
 	// LimitServiceCopyHoldProcedure is the fully-qualified name of the LimitService's CopyHold RPC.
 	LimitServiceCopyHoldProcedure = "/tierq.peer.v1.LimitService/CopyHold"
+	// LimitServiceAskPermitProcedure is the fully-qualified name of the LimitService's AskPermit RPC.
+	LimitServiceAskPermitProcedure = "/tierq.peer.v1.LimitService/AskPermit"
 )
 
 // LimitServiceClient is a client for the tierq.peer.v1.LimitService service.
@@ -49,6 +51,8 @@ type LimitServiceClient interface {
 	ReadLimit(context.Context, *connect.Request[peerv1.ReadLimitRequest]) (*connect.Response[peerv1.ReadLimitResponse], error)
 	// CopyHold makes a partition read the group's hold in another one, and store it.
 	CopyHold(context.Context, *connect.Request[peerv1.CopyHoldRequest]) (*connect.Response[peerv1.CopyHoldResponse], error)
+	// AskPermit asks partition 0 for the permit to deliver an isolated suspect. It is served from shard level 9 on.
+	AskPermit(context.Context, *connect.Request[peerv1.AskPermitRequest]) (*connect.Response[peerv1.AskPermitResponse], error)
 }
 
 // NewLimitServiceClient constructs a client for the tierq.peer.v1.LimitService service. By default,
@@ -80,6 +84,12 @@ func NewLimitServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithSchema(limitServiceMethods.ByName("CopyHold")),
 			connect.WithClientOptions(opts...),
 		),
+		askPermit: connect.NewClient[peerv1.AskPermitRequest, peerv1.AskPermitResponse](
+			httpClient,
+			baseURL+LimitServiceAskPermitProcedure,
+			connect.WithSchema(limitServiceMethods.ByName("AskPermit")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -88,6 +98,7 @@ type limitServiceClient struct {
 	takeTokens *connect.Client[peerv1.TakeTokensRequest, peerv1.TakeTokensResponse]
 	readLimit  *connect.Client[peerv1.ReadLimitRequest, peerv1.ReadLimitResponse]
 	copyHold   *connect.Client[peerv1.CopyHoldRequest, peerv1.CopyHoldResponse]
+	askPermit  *connect.Client[peerv1.AskPermitRequest, peerv1.AskPermitResponse]
 }
 
 // TakeTokens calls tierq.peer.v1.LimitService.TakeTokens.
@@ -105,6 +116,11 @@ func (c *limitServiceClient) CopyHold(ctx context.Context, req *connect.Request[
 	return c.copyHold.CallUnary(ctx, req)
 }
 
+// AskPermit calls tierq.peer.v1.LimitService.AskPermit.
+func (c *limitServiceClient) AskPermit(ctx context.Context, req *connect.Request[peerv1.AskPermitRequest]) (*connect.Response[peerv1.AskPermitResponse], error) {
+	return c.askPermit.CallUnary(ctx, req)
+}
+
 // LimitServiceHandler is an implementation of the tierq.peer.v1.LimitService service.
 type LimitServiceHandler interface {
 	// TakeTokens takes tokens from the group's bucket in partition 0, and gives unused ones back.
@@ -113,6 +129,8 @@ type LimitServiceHandler interface {
 	ReadLimit(context.Context, *connect.Request[peerv1.ReadLimitRequest]) (*connect.Response[peerv1.ReadLimitResponse], error)
 	// CopyHold makes a partition read the group's hold in another one, and store it.
 	CopyHold(context.Context, *connect.Request[peerv1.CopyHoldRequest]) (*connect.Response[peerv1.CopyHoldResponse], error)
+	// AskPermit asks partition 0 for the permit to deliver an isolated suspect. It is served from shard level 9 on.
+	AskPermit(context.Context, *connect.Request[peerv1.AskPermitRequest]) (*connect.Response[peerv1.AskPermitResponse], error)
 }
 
 // NewLimitServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -140,6 +158,12 @@ func NewLimitServiceHandler(svc LimitServiceHandler, opts ...connect.HandlerOpti
 		connect.WithSchema(limitServiceMethods.ByName("CopyHold")),
 		connect.WithHandlerOptions(opts...),
 	)
+	limitServiceAskPermitHandler := connect.NewUnaryHandler(
+		LimitServiceAskPermitProcedure,
+		svc.AskPermit,
+		connect.WithSchema(limitServiceMethods.ByName("AskPermit")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/tierq.peer.v1.LimitService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case LimitServiceTakeTokensProcedure:
@@ -148,6 +172,8 @@ func NewLimitServiceHandler(svc LimitServiceHandler, opts ...connect.HandlerOpti
 			limitServiceReadLimitHandler.ServeHTTP(w, r)
 		case LimitServiceCopyHoldProcedure:
 			limitServiceCopyHoldHandler.ServeHTTP(w, r)
+		case LimitServiceAskPermitProcedure:
+			limitServiceAskPermitHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -167,4 +193,8 @@ func (UnimplementedLimitServiceHandler) ReadLimit(context.Context, *connect.Requ
 
 func (UnimplementedLimitServiceHandler) CopyHold(context.Context, *connect.Request[peerv1.CopyHoldRequest]) (*connect.Response[peerv1.CopyHoldResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.LimitService.CopyHold is not implemented"))
+}
+
+func (UnimplementedLimitServiceHandler) AskPermit(context.Context, *connect.Request[peerv1.AskPermitRequest]) (*connect.Response[peerv1.AskPermitResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.LimitService.AskPermit is not implemented"))
 }

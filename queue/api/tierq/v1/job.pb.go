@@ -216,7 +216,7 @@ type GetJobResponse struct {
 	// The job at the id that was asked for.
 	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// If the job has moved, the places where it is now or has finished: one for each group that it has left, at most 8.
-	// The host follows a job through any number of moves, but not into a queue that the token cannot read.
+	// The host follows a job through up to 256 moves, but not into a queue that the token cannot read.
 	Current       []*Job `protobuf:"bytes,2,rep,name=current,proto3" json:"current,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
