@@ -137,9 +137,23 @@ func variants() map[string]Command {
 		"ack_tokens": &Ack{Stamp: at, Group: 5, Epoch: 7, Ranges: []AddressRange{{1, 1}},
 			Buckets: []TokenBucket{{Version: 1, End: at}, fullTokenBucket()}},
 		"expire_tokens": &Expire{Stamp: at, Group: 5, Epoch: 7, Buckets: []TokenBucket{fullTokenBucket()}},
+		"enqueue_history": &Enqueue{Stamp: at, Publishes: []Publish{{Messages: []Message{
+			{Body: []byte("again"), Origin: "jobs/0/7@1764457100000", History: fullHistory().Encode()}, {}}}}},
+		"expire_history": &Expire{Stamp: at, Group: 5, Epoch: 7, Moves: []Move{{9, "billing", "failed/0/1"}},
+			Entries: []ExpireEntry{{Kind: ExpireAck, Address: 8},
+				{Kind: ExpireUpdate, Address: 10, Losses: 2, UnhandledSince: at - 5, Attempt: &fullHistory().Attempts[0]}}},
+		"retention_moves": &Retention{Stamp: at, Remove: []Address{7}, Moves: []Move{{7, "", "other/3/12"}}},
 		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64,
 			ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
 	}
+}
+
+func fullHistory() History {
+	first := Attempt{Number: 1, Outcome: OutcomeFailed, Started: 1_764_457_200_123, DurationMs: 40, Consumer: "worker-1",
+		Reason: "no stock", Detail: "at reserve (stock.js:7)", Queue: "jobs", Group: "billing"}
+	same := first
+	same.Number, same.Outcome = 4, OutcomeRejected
+	return History{Attempts: []Attempt{first, {Number: 4, Outcome: OutcomeLost}, same}, Omitted: 2}
 }
 
 func importedPairs() []byte {
@@ -226,7 +240,8 @@ func TestDecodeCommandRefuses(t *testing.T) {
 		text string
 	}{
 		{"nothing", nil, "ends early"},
-		{"a newer version", []byte{3, tagAck, 0}, "command version 3: this binary reads up to version 2"},
+		{"a newer version", []byte{4, tagAck, 0}, "command version 4: this binary reads up to version 3"},
+		{"version 3 without need", []byte{3, tagHome, 0, 1, 0, 0, 1, 0}, "is for a command that has one of its fields"},
 		{"version 0", []byte{0, tagAck, 0}, "command version 0"},
 		{"tag 0", []byte{1, 0, 0}, "tag 0 is unknown"},
 		{"tag 7", []byte{1, 7, 0}, "tag 7 is unknown"},
@@ -241,7 +256,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 		{"no further flag", []byte{1, tagRetention, 0, 0, 0, 0, 0, 0, 0, 0, 0, 128, 0, 0, 0}, "flags 0 is unknown"},
 		{"only without a name", append(head, 1, 0, 0, 0, 0, 0, 8, 0, 0, 0), "an empty name is left out"},
 		{"a boolean of 2", []byte{1, tagHome, 0, 1, 0, 0, 1, 2}, "2 is no boolean"},
-		{"expire kind 9", append([]byte{1, tagExpire, 0, 1, 0, 1, 9}, make([]byte, 11)...), "expire kind 9 is unknown"},
+		{"expire kind 10", append([]byte{1, tagExpire, 0, 1, 0, 1, 10}, make([]byte, 11)...), "expire kind 10 is unknown"},
 		{"group op 5", []byte{1, tagGroup, 0, 5}, "group op 5 is unknown"},
 		{"too many ranges", append([]byte{1, tagAck, 0, 1, 1, 0x81, 8}, make([]byte, 3000)...), "1025 is above 1024"},
 	} {

@@ -66,3 +66,11 @@ func (s *QueueStateMachine) MostNearRanges(id GroupID) (most int) {
 	}
 	return most
 }
+
+// LowerHistoryBounds sets a shard's bytes of histories and its number of moves, for a test that does not run beside
+// others.
+func LowerHistoryBounds(t *testing.T, bytes, moves uint64) {
+	oldBytes, oldMoves := maxShardHistoryBytes, maxMoves
+	t.Cleanup(func() { maxShardHistoryBytes, maxMoves = oldBytes, oldMoves })
+	maxShardHistoryBytes, maxMoves = bytes, moves
+}

@@ -78,7 +78,15 @@ func storedValues(t testing.TB) map[string][]byte {
 	ending.ReviewFrom, ending.ReviewTo, ending.recovered = 21, 22, recoveryMarks{23, 24}
 	ending.LostWithoutGroup, ending.LostWithoutGroupAt = 25, 26
 	losing.c.Dropped, losing.lostAt = 3, 1_764_457_200_123
+	moving, lost, copied := ending, redriven, messageHead{stamp: 7, origin: []byte("jobs/0/7@5")}
+	moving.history, moving.moves = historyIndex{27, 28, 29, 30}, moveIndex{31, 32, 33, 34}
+	lost.Losses, lost.UnhandledSince = 2, 1_764_457_199_500
 	return map[string][]byte{
+		"meta8":         moving.encode(nil),
+		"retry3":        lost.encode(nil),
+		"message_moved": messageValue(t, fullMessage(), copied),
+		"history":       fullHistory().Encode(),
+		"move":          moveValue{1_765_666_800_123, "billing", "failed/0/1"}.encode(nil),
 		"meta7":         ending.encode(nil),
 		"group5":        losing.encode(nil),
 		"former_filter": (&formerFilter{known: true, filter: matchAll.Encode()}).encode(nil),
@@ -140,6 +148,15 @@ func messageValue(t testing.TB, m *Message, h messageHead) []byte {
 // decodeStored decodes a value of a kind and encodes it again.
 func decodeStored(kind string, b []byte) ([]byte, error) {
 	switch kind {
+	case "history":
+		if h, err := DecodeHistory(b); err == nil && len(b) > 0 {
+			return h.Encode(), nil
+		}
+		return nil, ErrCorrupt
+	case "move":
+		var v moveValue
+		err := v.decode(b)
+		return v.encode(nil), err
 	case "priority":
 		var v priorityBits
 		err := v.decode(b)
@@ -156,11 +173,11 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v Schedule
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "meta", "meta2", "meta3", "meta4", "meta5", "meta6", "meta7":
+	case "meta", "meta2", "meta3", "meta4", "meta5", "meta6", "meta7", "meta8":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "message", "message_plain", "message_only":
+	case "message", "message_plain", "message_only", "message_moved":
 		_, err := readMessage(1, false, b)
 		return b, err
 	case "import":
@@ -185,7 +202,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 			return nil, err
 		}
 		return v.encode(nil), nil
-	case "retry", "retry2":
+	case "retry", "retry2", "retry3":
 		var v retryValue
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -338,7 +355,7 @@ func keysInOrder() [][]byte {
 		appendScheduleKey(nil, "nightly"),
 		appendUnmatchedKey(nil, 5), tokensName{1, 2}.key(nil, kindTokens), tokensName{1, 2}.ageKey(nil, 9),
 		tokensName{1, 2}.key(nil, kindHold), appendGroupAddressKey(nil, kindFormerFilter, 1, 5),
-		appendRecoveredKey(nil, 5, 1), {kindEnd},
+		appendRecoveredKey(nil, 5, 1), appendHistoryKey(nil, 5, 1), appendKey2(nil, kindMove, 5, 1), {kindEnd},
 	}
 }
 
@@ -391,7 +408,8 @@ func TestLanesAndBuckets(t *testing.T) {
 // FuzzStoredValue: no bytes make a decoder panic or allocate beyond them.
 func FuzzStoredValue(f *testing.F) {
 	kinds := []string{"meta", "message", "producer", "dedup", "group", "retry", "lease", "dead", "op", "count", "done",
-		"meta5", "group3", "schedule", "group4", "schedule2", "meta7", "group5", "former_filter"}
+		"meta5", "group3", "schedule", "group4", "schedule2", "meta7", "group5", "former_filter",
+		"meta8", "retry3", "message_moved", "history", "move"}
 	values := storedValues(f)
 	for i, kind := range kinds {
 		f.Add(uint8(i), values[kind])

@@ -79,7 +79,7 @@ func (h History) Encode() []byte {
 		return nil
 	}
 	for excess := max(len(h.Attempts)-MaxHistoryAttempts, 0); ; excess++ {
-		kept := slices.Concat(h.Attempts[:1], h.Attempts[1+excess:])
+		kept := append([]Attempt{h.Attempts[0]}, h.Attempts[1+excess:]...)
 		b := appendUint(appendUint([]byte{historyFormat}, h.Omitted+uint32(excess)), uint64(len(kept)))
 		for i := range kept {
 			b = kept[i].append(b, kept[:i])

@@ -221,6 +221,9 @@ func TestARecoveredMessageIsWhole(t *testing.T) {
 		require.Equal(t, []queue.Address{4, 5}, recoverFor(m, t0+1000, g))
 		require.Empty(t, recoverFor(m, t0+1000, g), "a repeat")
 		got, _, _ := m.Message(4)
+		if m.Meta().FormatLevel >= queue.LevelEnds {
+			want.Origin = want.IdempotencyKey("", 0)
+		}
 		want.Address, want.Stamp = 4, t0+1000
 		require.Equal(t, want, got)
 		got, _, _ = m.Message(5)

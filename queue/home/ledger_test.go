@@ -253,7 +253,7 @@ func (w *ledgerWorld) claim(consumer string, minIdle time.Duration) {
 	require.NoError(w.t, err)
 	for _, e := range idle {
 		require.GreaterOrEqual(w.t, w.now-e.touched, minIdle)
-		o := w.led.claim(e, take{lease: time.Second, consumer: consumer}, w.now)
+		o := w.led.claim(e, take{lease: time.Second, consumer: consumer}, w.now, w.stamp())
 		p := &pending{c: newCall(1), kind: "claim", op: o}
 		p.d.Message.Address = e.address
 		o.join(ref{p.c, 0})
@@ -355,7 +355,9 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 		}),
 		"release later": step(w.releaseLater),
 		"reject": step(func() {
-			w.settleOne("reject", func(r Receipt, by ref) code.Code { return w.led.reject(r, "no", by, w.now) })
+			w.settleOne("reject", func(r Receipt, by ref) code.Code {
+				return w.led.reject(r, RejectItem{Reason: "no"}, by, w.now, w.stamp())
+			})
 		}),
 		"extend": step(func() {
 			d := time.Duration(draw(0, 5000, "ms")) * time.Millisecond

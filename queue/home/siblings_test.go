@@ -44,6 +44,11 @@ func (s siblingsOf) TakeTokens(ctx context.Context, group string, r TokenRequest
 	return s.homes[0].GrantTokens(ctx, group, r)
 }
 
+func (s siblingsOf) AskPermit(ctx context.Context, group string, r PermitRequest) (bool, error) {
+	defer s.travel(ctx)
+	return s.homes[0].GrantPermit(ctx, group, r)
+}
+
 func (s siblingsOf) SendHold(ctx context.Context, group string, to int) error {
 	return s.homes[to].CopyHold(ctx, group, func() (time.Duration, error) {
 		defer s.travel(ctx)

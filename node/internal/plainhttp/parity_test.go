@@ -74,7 +74,7 @@ func requireEachFieldShows[M proto.Message](t *testing.T, base M, answer func(M)
 }
 
 func TestPlainHTTPTellsEveryFieldOfDeliveriesAndResults(t *testing.T) {
-	requireEachFieldShows(t, &tierqv1.Message{}, func(m *tierqv1.Message) any { return messageOf(m) }, nil)
+	requireEachFieldShows(t, &tierqv1.Message{}, func(m *tierqv1.Message) any { return messageOf("q", m) }, nil)
 	requireEachFieldShows(t, &tierqv1.SettleResult{Code: uint32(code.Skipped)}, func(r *tierqv1.SettleResult) any {
 		return answerSettle(nil, &tierqv1.SettleResponse{Results: []*tierqv1.SettleResult{r}}, nil)
 	}, map[string]string{"name": "follows the code", "class": "follows the code", "address": "came with the receipt"})
