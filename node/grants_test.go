@@ -139,6 +139,7 @@ func testGrants(t *testing.T) {
 	s.run("roles", testGrantsGiveOneRole)
 	s.run("dead-letter queues", testGrantsOnDeadLetterQueues)
 	s.run("move tasks", testGrantsOnMoveTasks)
+	s.run("job lookups", testGrantsOnJobLookups)
 	s.run("terms", testTermsOfTokens)
 }
 
@@ -304,7 +305,7 @@ func everyCall(t *testing.T, receipt, handle string) (calls []anyCall) {
 				return b.rpc(name, in)
 			}})
 	}
-	routes := inSource(t, "internal/plainhttp/routes.go", `(?m)^\t"(\w+)": +(?:\{|settleRoute)`)
+	routes := inSource(t, "internal/plainhttp/routes.go", `(?m)^\t"(\w+)": +(?:\{|\w+Route)`)
 	require.Len(t, routes, 7)
 	for _, route := range routes {
 		query, ok := map[string]string{

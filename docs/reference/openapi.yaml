@@ -126,6 +126,10 @@ paths:
           in: query
           description: In a group with key batches, do not move these keys behind the other waiting keys.
           schema: {type: boolean, default: false}
+        - name: count_expiry
+          in: query
+          description: Every lease that runs out uses an attempt, even if several run out together.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The leased messages. The list is empty if none came in time.
@@ -149,6 +153,10 @@ paths:
           in: query
           description: Let the ack wait up to 50 ms, so that it shares a write with other acks.
           schema: {type: boolean, default: false}
+        - name: late
+          in: query
+          description: Finish the message even if it was nacked, has been delivered again, or is a dead letter.
+          schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
@@ -169,8 +177,9 @@ paths:
             is the group's backoff.
           schema: {$ref: "#/components/schemas/Duration"}
         - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/worker"
         - $ref: "#/components/parameters/acrossHomes"
-      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      requestBody: {$ref: "#/components/requestBodies/Failed"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
         default: {$ref: "#/components/responses/Failure"}
@@ -211,6 +220,18 @@ paths:
           in: query
           description: Keep the leases until they run out, and count no attempt then.
           schema: {type: boolean, default: false}
+        - name: reason
+          in: query
+          description: >-
+            Why no handler could start the messages, as with an unknown kind. Implies unsent. The host keeps the first
+            255 bytes.
+          schema: {type: string}
+        - name: give_up_after
+          in: query
+          description: >-
+            A message that has been released with a reason for so long becomes a dead letter. The default is 24h.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - $ref: "#/components/parameters/worker"
         - $ref: "#/components/parameters/acrossHomes"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
@@ -225,8 +246,9 @@ paths:
         - $ref: "#/components/parameters/group"
         - $ref: "#/components/parameters/receipt"
         - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/worker"
         - $ref: "#/components/parameters/acrossHomes"
-      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      requestBody: {$ref: "#/components/requestBodies/Failed"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
         default: {$ref: "#/components/responses/Failure"}
@@ -248,6 +270,23 @@ paths:
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/jobs/{id}:
+    get:
+      operationId: getJob
+      summary: Find a message by its id, and return its state and its failed attempts.
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The id, such as mail/0/17, or the idempotency key. Its slashes may be escaped.
+          schema: {type: string, maxLength: 128}
+      responses:
+        "200":
+          description: The message, or that it has finished or moved.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/FoundJob"}
         default: {$ref: "#/components/responses/Failure"}
 components:
   securitySchemes:
@@ -278,6 +317,11 @@ components:
       in: query
       description: Why the message failed. The host keeps the first 255 bytes.
       schema: {type: string}
+    worker:
+      name: worker
+      in: query
+      description: Names the worker in the history, if the receive has named no consumer. The host keeps 80 bytes.
+      schema: {type: string}
     acrossHomes:
       name: across_homes
       in: query
@@ -296,6 +340,16 @@ components:
             required: [receipts]
             properties:
               receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+    Failed:
+      description: As Receipts, with the details of the failure.
+      content:
+        application/json:
+          schema:
+            type: object
+            additionalProperties: false
+            properties:
+              receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+              detail: {type: string, description: The stack for the history. The host keeps the first and last 4 KiB.}
   responses:
     Settled:
       description: Every receipt is settled.
@@ -318,8 +372,9 @@ components:
       example: 1h30m
     Published:
       type: object
-      required: [partition, address, duplicate]
+      required: [partition, address, duplicate, id]
       properties:
+        id: {type: string, description: QUEUE/PARTITION/ADDRESS.}
         partition: {type: integer}
         address: {type: string, description: "The message's number in its partition, of 64 bits."}
         duplicate: {type: boolean, description: An earlier request with this dedup id has stored the message.}
@@ -334,8 +389,10 @@ components:
     Message:
       type: object
       description: Bytes come as text if they are UTF-8, and otherwise in the field that ends with _base64.
-      required: [receipt, partition, address, attempt, lease_ms, published]
+      required: [receipt, partition, address, attempt, lease_ms, published, id, idempotency_key]
       properties:
+        id: {type: string, description: QUEUE/PARTITION/ADDRESS.}
+        idempotency_key: {type: string, description: "The same in every delivery, also after a redrive or a move."}
         receipt: {type: string, description: Names this lease in a settle. It needs no escaping in a URL.}
         body: {type: string}
         body_base64: {type: string, format: byte}
@@ -354,6 +411,65 @@ components:
         round: {type: integer, description: How often the message has been redriven. Absent for 0.}
         producer_id: {type: string, description: "The id of an idempotent producer, of 64 bits."}
         seq: {type: string, description: "That producer's sequence number, of 64 bits."}
+    State:
+      type: string
+      enum: [ready, in_flight, retrying, delayed, blocked, dead, finished, moved]
+    Job:
+      type: object
+      required: [id, state]
+      properties:
+        id: {type: string}
+        state: {$ref: "#/components/schemas/State"}
+        idempotency_key: {type: string, description: "Absent, like the body, if the message is no longer stored."}
+        body: {type: string}
+        body_base64: {type: string, format: byte}
+        groups: {type: array, items: {$ref: "#/components/schemas/JobInGroup"}}
+        history: {type: array, items: {$ref: "#/components/schemas/Attempt"}}
+        history_omitted: {type: integer, description: The entries that were dropped from the history.}
+        moved_to: {type: array, items: {type: string}, description: The ids that the message has got by leaving.}
+        moves_forgotten: {type: boolean, description: The message may have moved too long ago to tell.}
+    FoundJob:
+      type: object
+      description: A Job with the places that it has moved to.
+      required: [id, state]
+      properties:
+        id: {type: string}
+        state: {$ref: "#/components/schemas/State"}
+        idempotency_key: {type: string, description: "Absent, like the body, if the message is no longer stored."}
+        body: {type: string}
+        body_base64: {type: string, format: byte}
+        groups: {type: array, items: {$ref: "#/components/schemas/JobInGroup"}}
+        history: {type: array, items: {$ref: "#/components/schemas/Attempt"}}
+        history_omitted: {type: integer, description: The entries that were dropped from the history.}
+        moved_to: {type: array, items: {type: string}, description: The ids that the message has got by leaving.}
+        moves_forgotten: {type: boolean, description: The message may have moved too long ago to tell.}
+        current: {type: array, items: {$ref: "#/components/schemas/Job"}}
+    JobInGroup:
+      type: object
+      required: [group, state]
+      properties:
+        group: {type: string}
+        state: {$ref: "#/components/schemas/State"}
+        attempts: {type: integer, description: The attempts that the message has used.}
+        reason: {type: string, description: Why the last delivery failed.}
+        not_before: {type: string, format: date-time, description: The end of the backoff.}
+        consumer: {type: string}
+        moved_to: {type: string}
+        suspect: {type: boolean, description: The message was lost in repeated crashes of consumers.}
+        unhandled_since: {type: string, format: date-time, description: Since when no handler could start it.}
+    Attempt:
+      type: object
+      required: [attempt, outcome, queue, group, started, duration_ms]
+      properties:
+        attempt: {type: integer}
+        outcome: {type: string, enum: [failed, rejected, expired, lost, unhandled]}
+        queue: {type: string}
+        group: {type: string}
+        started: {type: string, format: date-time}
+        duration_ms: {type: integer}
+        consumer: {type: string}
+        reason: {type: string}
+        detail: {type: string, description: "The worker's text, such as a stack. Show it as text."}
     Header:
       type: object
       required: [name]

@@ -19,6 +19,7 @@ func TestDeliveryOverheadCoversEveryField(t *testing.T) {
 	m := &tierqv1.Message{
 		Receipt: strings.Repeat("r", 87), LastFailure: strings.Repeat("f", queue.MaxReasonBytes),
 		Key: make([]byte, queue.MaxKeyBytes), Body: make([]byte, 3<<20),
+		IdempotencyKey: strings.Repeat("i", queue.MaxJobIDBytes),
 	}
 	for range queue.MaxHeaders {
 		m.Headers = append(m.Headers, &tierqv1.Header{Name: strings.Repeat("n", 1<<14), Value: make([]byte, 1<<14)})

@@ -116,8 +116,8 @@ func testEveryListAndStringOfEveryCallIsBounded(t *testing.T) {
 			limit, want = ruleOf(f).count, ruleOf(f).code
 		} else if f.Kind() != protoreflect.StringKind || f.Name() == "body_text" {
 			continue // TestBodyText has the bound of a body.
-		} else if f.Name() == "reason" && f.ContainingMessage().Fields().ByName("receipts") != nil {
-			continue // A settle cuts its reason: see TestSettlesOutliveTheirDetails in node.
+		} else if isCutBySettle(f) {
+			continue // A settle cuts its texts: see TestSettlesOutliveTheirDetails in node.
 		}
 		checked++
 		for _, d := range []dialect{dialects[2], dialects[4]} {

@@ -186,6 +186,10 @@ func protoJob(id tierqv1.JobID, job *queue.Job, maxBody *uint32) *tierqv1.Job {
 		}
 		out.Groups = append(out.Groups, one)
 	}
+	if out.State = sumUp(out); out.State == tierqv1.JobState_JOB_STATE_FINISHED {
+		out.MovesForgotten = job.MovesForgotten
+		return out // What the message has brought along is about to be deleted.
+	}
 	excess := max(len(job.History.Attempts)-maxJobAttempts, 0)
 	out.HistoryOmitted = job.History.Omitted + uint32(excess)
 	for _, a := range job.History.Attempts[excess:] {
@@ -195,8 +199,6 @@ func protoJob(id tierqv1.JobID, job *queue.Job, maxBody *uint32) *tierqv1.Job {
 			Detail: validText(a.Detail), Queue: cmp.Or(a.Queue, id.Queue), Group: a.Group,
 		})
 	}
-	out.State = sumUp(out)
-	out.MovesForgotten = job.MovesForgotten && out.State == tierqv1.JobState_JOB_STATE_FINISHED
 	return out
 }
 

@@ -64,7 +64,8 @@ func TestPlainPublishTakesTheBodyAsItIs(t *testing.T) {
 		got = p
 		return storedAs(queue.MessageResult{Code: code.OK, Address: 1<<53 + 1}), nil
 	}})
-	const answer = `{"partition":0,"address":"9007199254740993","duplicate":false,"data_copies":2}`
+	const answer = `{"partition":0,"address":"9007199254740993","duplicate":false,"data_copies":2,
+		"id":"q/0/9007199254740993"}`
 	for _, body := range []string{"order123", "a=1&b=%20+\r\n", "\x00\xff", `{"body":"aGk="}`, ""} {
 		f.requireAnswer("q/messages?key=&delay=&ttl=&dedup_id=", body, http.StatusOK, answer)
 		require.Equal(t, body, string(got.Publish.Messages[0].Body))
@@ -194,11 +195,13 @@ func TestPlainReceiveShowsTextAsText(t *testing.T) {
 		got = r
 		return deliveries, 1, nil
 	}})
-	const zeros = `"partition":0,"address":"0","lease_ms":0,"published":"1970-01-01T00:00:00.000Z"`
+	const zeros = `"partition":0,"address":"0","lease_ms":0,"published":"1970-01-01T00:00:00.000Z",
+		"id":"q/0/0","idempotency_key":"q/0/0"`
 	f.requireAnswer("q/receive?group=g&max=3&wait=0&lease=1m&consumer=c", "", http.StatusOK, `{"messages":[
 		{"receipt":"r1","body":"<ä>\n","key":"k","partition":0,"address":"9007199254740993","attempt":2,
 		 "headers":[{"name":"a","value":"b"},{"name":"c","value_base64":"/w=="},{"name":"e","value":""}],
-		 "lease_ms":60000,"published":"2023-11-14T22:13:20.123Z","last_failure":"busy"},
+		 "lease_ms":60000,"published":"2023-11-14T22:13:20.123Z","last_failure":"busy",
+		 "id":"q/0/9007199254740993","idempotency_key":"q/0/9007199254740993@1700000000123"},
 		{"receipt":"r2","body_base64":"/wA=","key_base64":"/g==","attempt":1,`+zeros+`},
 		{"receipt":"r3","body":"","attempt":0,`+zeros+`}]}`)
 	require.Equal(t, []any{"g", 3, time.Duration(0), time.Minute}, []any{got.Group, got.Max, got.Wait, *got.Lease})

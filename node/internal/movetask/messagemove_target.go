@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -26,6 +28,20 @@ type moveTarget struct {
 	from  string // the name of the source
 }
 
+// savedSuffix ends the name of the temporary queue through which a restore adds to a live queue.
+var savedSuffix = regexp.MustCompile(`-saved-[0-9a-f]{8}$`)
+
+// firstName is the name under which consumers have known the source. A restored message must keep its idempotency key,
+// because a handler may have run it after the backup.
+func (t moveTarget) firstName() string {
+	if suffix := savedSuffix.FindString(t.from); suffix != "" {
+		if name := t.queue.Name; t.from == name[:min(len(name), queue.MaxNameBytes-len(suffix))]+suffix {
+			return name
+		}
+	}
+	return t.from
+}
+
 func fitsInto(q catalog.Queue, m found) bool {
 	return m.GetBodyBytes() <= uint64(q.Options.MaxBodyBytes) && m.size() <= q.Options.MaxBytes
 }
@@ -37,7 +53,11 @@ func fitsInto(q catalog.Queue, m found) bool {
 // again.
 func (t moveTarget) copyOf(f found, now queue.Stamp) queue.Message {
 	m := messageOf(f)
-	bringPast(&m, t.from, f.BrowsedMessage)
+	from := t.firstName()
+	bringPast(&m, from, f.BrowsedMessage)
+	if rest, ok := strings.CutPrefix(m.Origin, t.from+"/"); ok {
+		m.Origin = from + "/" + rest
+	}
 	m.VisibleAt, m.ExpiresAt = queue.Stamp(f.GetVisibleUnixMs()), queue.EndlessLife
 	if f.isDead() {
 		now = queue.Stamp(f.GetPublishedUnixMs())

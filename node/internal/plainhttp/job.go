@@ -25,7 +25,12 @@ type job struct {
 	HistoryOmitted uint32       `json:"history_omitted,omitempty"`
 	MovedTo        []string     `json:"moved_to,omitempty"`
 	MovesForgotten bool         `json:"moves_forgotten,omitempty"`
-	Current        []job        `json:"current,omitempty"`
+}
+
+// foundJob is a job with the places that it has moved to.
+type foundJob struct {
+	job
+	Current []job `json:"current,omitempty"`
 }
 
 type jobInGroup struct {
@@ -46,7 +51,7 @@ type attempt struct {
 	Queue      string `json:"queue"`
 	Group      string `json:"group"`
 	Started    string `json:"started"`
-	DurationMs uint64 `json:"duration_ms"`
+	DurationMs uint32 `json:"duration_ms"`
 	Consumer   string `json:"consumer,omitempty"`
 	Reason     string `json:"reason,omitempty"`
 	Detail     string `json:"detail,omitempty"`
@@ -58,7 +63,7 @@ func getJob(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	if failed != nil {
 		return failed
 	}
-	answer := jobOf(resp.GetJob())
+	answer := foundJob{job: jobOf(resp.GetJob())}
 	for _, current := range resp.GetCurrent() {
 		answer.Current = append(answer.Current, jobOf(current))
 	}
@@ -83,9 +88,10 @@ func jobOf(j *tierqv1.Job) job {
 	}
 	for _, a := range j.GetHistory() {
 		out.History = append(out.History, attempt{
-			Attempt: a.GetAttempt(), Outcome: strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_")),
-			Queue: a.GetQueue(), Group: a.GetGroup(), Started: timeText(a.GetStartedUnixMs()),
-			DurationMs: a.GetDurationMs(), Consumer: a.GetConsumer(), Reason: a.GetReason(), Detail: a.GetDetail(),
+			Outcome: strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_")),
+			Attempt: a.GetAttempt(), Queue: a.GetQueue(), Group: a.GetGroup(), Consumer: a.GetConsumer(),
+			Started: timeText(a.GetStartedUnixMs()), DurationMs: uint32(a.GetDurationMs()),
+			Reason: a.GetReason(), Detail: a.GetDetail(),
 		})
 	}
 	return out

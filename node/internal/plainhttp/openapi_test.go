@@ -53,7 +53,9 @@ func TestOpenAPIEqualsTheRoutes(t *testing.T) {
 	var root map[string]any
 	require.NoError(t, yaml.Unmarshal(openAPI, &root))
 	paths := spec{root, root}.at("paths")
-	require.Len(t, paths.keys(), len(routes))
+	require.Len(t, paths.keys(), len(routes)+1)
+	lookup := paths.at(jobsPath+"{id}", "get", "responses", "200", "content", jsonType, "schema")
+	requireSchema(t, reflect.TypeFor[foundJob](), lookup)
 	answers := map[string]any{"messages": published{}, "receive": received{}}
 	for name, route := range routes {
 		require.Equal(t, []string{"post"}, paths.at(queuesPath+"{queue}/"+name).keys(), name)
@@ -70,7 +72,7 @@ func TestOpenAPIEqualsTheRoutes(t *testing.T) {
 		}
 		require.Equal(t, want, parameters, name)
 		require.Equal(t, route.body != noBody, operation.at("requestBody").value != nil, name)
-		if route.body == receiptsBody {
+		if route.body == receiptsBody || route.body == failureBody {
 			receipts := operation.at("requestBody", "content", jsonType, "schema", "properties", "receipts")
 			require.Equal(t, maxReceipts, receipts.at("maxItems").value)
 			answers[name] = settledAll{}

@@ -37,6 +37,7 @@ func TestPlainHTTPSetsEveryFieldOfReceivesAndSettles(t *testing.T) {
 	renamed := map[protoreflect.Name]string{
 		"max_messages": "max=1", "wait_ms": "wait=1s", "lease_ms": "lease=1s", "delay_ms": "delay=1s",
 		"receipts": "receipt=r", "end_now": "lease=0", "across_homes": "across_homes=false",
+		"give_up_after_ms": "give_up_after=1s",
 	}
 	for _, name := range []string{"receive", "ack", "nack", "release", "reject", "extend"} {
 		bare := requestOf(t, name, "")
@@ -45,6 +46,10 @@ func TestPlainHTTPSetsEveryFieldOfReceivesAndSettles(t *testing.T) {
 			case f.Name() == "queue" || f.Name() == "forward":
 				require.True(t, bare.Has(f))
 			case f.Name() == "partition" && name != "receive" && name != "release": // A receipt names it.
+			case f.Name() == "detail":
+				with, body := bare.New(), []byte(`{"receipts":["r"],"detail":"stack"}`)
+				require.NoError(t, routes[name].body.Raw.Decode(body, with.Interface()))
+				require.Equal(t, "stack", with.Get(f).String())
 			default:
 				with := requestOf(t, name, cmp.Or(renamed[f.Name()], string(f.Name())+"=1"))
 				require.NotEqual(t, bare.Has(f), with.Has(f), f.FullName())
