@@ -53,10 +53,12 @@ def python(host):
     """Starts a program, which an alarm ends if it hangs."""
     with ExitStack() as stack:
 
-        def start(source, *args):
+        def start(source, *args, **options):
             source = f"import signal, sys, time, tierq; signal.alarm({PATIENCE})\n{textwrap.dedent(source)}"
             command, env = [sys.executable, "-uc", source, *args], {**os.environ, "TIERQ_ADDR": host.addr}
-            process = stack.enter_context(subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True))
+            process = stack.enter_context(
+                subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True, **options)
+            )
             stack.callback(process.kill)
             return process
 

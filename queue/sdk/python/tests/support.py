@@ -102,6 +102,9 @@ class Queue:
     def receive(self, **fields):
         return self.call("Receive", forward=True, maxMessages=1000, **fields).get("messages", [])
 
+    def history(self, job):
+        return [(attempt.outcome, attempt.reason) for attempt in self.tq.get_job(job.id).history]
+
     def reasons(self):
         return [letter["reason"] for letter in self.call("ListDeadLetters").get("deadLetters", [])]
 

@@ -1,8 +1,12 @@
 import asyncio
+import os
 import signal
+import threading
 
 import pytest
-from support import PATIENCE, running, until
+from support import PATIENCE, Queue, running, until
+
+from tierq import Reject, Retry
 
 
 def test_a_stop_uses_no_attempt_and_the_process_exits_despite_stuck_handlers(tq, queue, python):
@@ -41,6 +45,59 @@ def test_a_second_signal_ends_the_process_and_the_first_ends_a_forked_child(queu
     process = python(source, queue.name)
     assert int(process.stdout.readline()) == -signal.SIGTERM
     assert until(lambda: process.send_signal(signal.SIGINT) or process.poll()) == -signal.SIGINT
+
+
+def test_the_copy_of_a_signal_is_the_same_stop(queue, python):
+    source = """
+        import os
+        worker = tierq.Worker(tierq.Client(), sys.argv[1], group="g")
+        stop = worker.stop
+        worker.stop = lambda: stop() or os.kill(os.getpid(), signal.SIGTERM)
+        worker.kind("k")(lambda job: os.kill(os.getpid(), signal.SIGTERM))
+        worker.run()
+    """
+    queue.put(0)
+    assert python(source, queue.name).wait(PATIENCE) == 0
+    assert queue.count("acked") == 1
+
+
+def test_a_signal_to_the_process_group_ends_the_children_of_handlers_and_uses_no_attempt(queue, python):
+    source = """
+        import subprocess
+        worker = tierq.Worker(tierq.Client(), sys.argv[1], group="g", concurrency=4)
+        worker.kind("k")(lambda job: subprocess.run(["sh", "-c", "echo; exec sleep 90"], check=True))
+        worker.run()
+    """
+    queue.put(*range(4))
+    process = python(source, queue.name, start_new_session=True)
+    assert process.stdout.read(4) == "\n" * 4
+    os.killpg(process.pid, signal.SIGTERM)
+    assert process.wait(PATIENCE) == 0
+    assert [message["attempt"] for message in queue.receive()] == [1] * 4
+
+
+def test_a_failure_just_before_a_stop_uses_no_attempt_and_keeps_no_place(queue, proxy, monkeypatch, caplog):
+    monkeypatch.setattr("tierq._leases._STOP_LAG", 3600)
+    queue.put(*range(5))
+    with running(queue.worker(lambda job: 1 / 0, proxy.tq)):
+        until(lambda: caplog.text.count("has failed: 'ZeroDivisionError") == 5)
+    assert [message["attempt"] for message in queue.receive()] == [1] * 5
+    assert {(r["unsent"], r.get("reason")) for r in proxy.requests("Release") if "receipts" in r} == {(True, None)}
+
+
+def test_during_a_stop_only_a_reject_or_a_retry_uses_an_attempt(tq):
+    queue, errors = Queue(tq), [OSError("child"), Reject("no"), Retry(0, "later")]
+    stopped = threading.Barrier(len(errors), lambda: worker.stop())
+
+    def handle(job):
+        stopped.wait(PATIENCE)
+        raise errors[job.payload]
+
+    queue.put(0, 1, 2)
+    worker = queue.worker(handle, concurrency=3)
+    worker.run()
+    assert queue.reasons() == ["no", "later"]
+    assert [message["attempt"] for message in queue.receive()] == [1]
 
 
 def test_the_jobs_of_the_last_poll_are_released(queue, proxy):

@@ -7,9 +7,10 @@ from support import ROOT
 from tierq import _wire
 from tierq._partition import partition_of
 
-PROTO = (ROOT / "queue/api/tierq/v1/tierq.proto").read_text()
+PROTO = "".join((ROOT / f"queue/api/tierq/v1/{name}.proto").read_text() for name in ("tierq", "job"))
 SOURCE = "".join(path.read_text() for path in (ROOT / "queue/sdk/python/src/tierq").glob("*.py"))
-MESSAGES = [name for name, value in vars(_wire).items() if typing.is_typeddict(value) and name != "Status"]
+SHARED_FIELDS = ("Status", "Receipts")
+MESSAGES = [name for name, value in vars(_wire).items() if typing.is_typeddict(value) and name not in SHARED_FIELDS]
 
 
 @pytest.mark.parametrize("name", MESSAGES)
@@ -17,6 +18,7 @@ def test_fields_match_the_proto(name):
     body = re.search(rf"^message {name} {{(.*?)^}}", PROTO, re.M | re.S)[1]
     sent = name.endswith("Request") or name == "OutMessage"
     types = {"bool": bool, "uint32": int, "uint64": int if sent else str}
+    types.update({message: getattr(_wire, message) for message in MESSAGES})
     declared = {
         re.sub(r"_(.)", lambda match: match[1].upper(), field): list if label == "repeated " else types.get(kind, str)
         for label, kind, field in re.findall(r"^  (repeated |optional )?(\w+) (\w+) = ", body, re.M)

@@ -1,5 +1,6 @@
 import asyncio
 import gc
+import logging
 import math
 import sys
 import threading
@@ -34,6 +35,7 @@ def test_a_job_has_its_facts_in_each_attempt(tq):
         queue.wait(acked=1)
     assert [(j.id, j.attempt, j.last_failure) for j in jobs] == [(stored.id, 1, ""), (stored.id, 2, "OSError: busy")]
     assert (jobs[1].payload, jobs[1].key, jobs[1].priority) == ({"to": "Åda", "n": 2**63}, "\udcff\n", 3)
+    assert {j.idempotency_key for j in jobs} == {f"{stored.id}@{round(jobs[0].published_at.timestamp() * 1000)}"}
     assert jobs[1].headers == {"kind": "k", "h": "é", "empty": ""}
 
 
@@ -49,8 +51,8 @@ def test_outcomes(queue, wrap, caplog):
 
     with running(queue.worker(wrap(handle), concurrency=4)):
         queue.wait(acked=4, dead=4)
-    assert queue.reasons() == ["ValueError: a\n\x1b", "SystemExit: 3", "?x" + "é" * 126, "CancelledError"]
-    logged = "".join(caplog.messages)
+    assert queue.reasons() == ["ValueError: a \x1b", "SystemExit: 3", "?x" + "é" * 126, "CancelledError"]
+    logged = "".join(map(logging.Formatter().format, caplog.records))
     assert "in handle" in logged
     assert "the host has adjusted a Release" in logged
     assert "secret" not in logged
@@ -76,7 +78,7 @@ def test_messages_that_reach_no_handler(tq):
     bad = [Message(body, headers={"kind": "k"}) for body in (b"", b"{", b"NaN", b"[" * 500_000)]
     tq.publish(queue.name, [b"{}", *bad, Message.job("new")])
     with running(queue.worker(jobs.append, unknown_kind_delay=3600)):
-        queue.wait(dead=5, retrying=1)
+        queue.wait(dead=5, inFlight=0, unfinished=1)
     causes = [reason.split(":")[0] for reason in queue.reasons()]
     assert causes == ["the message has no kind", *["the payload does not decode"] * 4]
     assert jobs == []
@@ -152,14 +154,14 @@ def test_stuck_handlers_give_up_their_place_and_then_stop_the_worker(queue, gate
     queue.wait(acked=1, dead=2)
 
 
-def test_a_stuck_handler_keeps_its_job_and_its_key(tq, gate):
-    queue, started = Queue(tq, options={"ordering": "ORDERING_KEY"}, maxAttempts=2, backoffBaseMs=1), []
+def test_a_stuck_handler_keeps_its_key(tq, gate):
+    queue, started = Queue(tq, options={"ordering": "ORDERING_KEY"}), []
     queue.put(1, 2, key="a")
     worker = queue.worker(lambda job: started.append(job.payload) or gate.wait(), timeout=0.05, drain=0.1)
     with pytest.raises(StuckError, match="blocks the key"):
         background(worker.run).result(PATIENCE)
     assert started == [1]
-    assert "an earlier attempt still runs" in queue.reasons()[0]
+    assert "the handler still runs" in queue.reasons()[0]
     assert until(queue.receive)[0]["attempt"] == 1
 
 

@@ -14,9 +14,11 @@ import {
 import { BatchError, type Published, Publisher, type RequestOptions } from "./publish.js";
 import { call } from "./retries.js";
 import { type ClientOptions, readSettings, type Settings } from "./settings.js";
+import { checkId, decodeStatus, type JobStatus } from "./status.js";
 import { HOUR_MS } from "./time.js";
 import { type TokenSource, Tokens } from "./token.js";
 import { Transport } from "./transport.js";
+import type { GetJobRequest, GetJobResponse } from "./wire.js";
 import { readWorkOptions, type WorkOptions } from "./work-options.js";
 import { Worker } from "./worker.js";
 
@@ -102,6 +104,18 @@ export class TierQ<Jobs extends object = AnyJobs> {
   async work(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): Promise<void> {
     const config = readWorkOptions(queue, options, handlers);
     if (!config.signal?.aborted) await new Worker(config, this.#settings, this.#transport, this.#tokenSource).run();
+  }
+
+  /**
+   * Returns the state and the failed attempts of the job with this id or idempotency key. The error's code is
+   * "UNKNOWN_MESSAGE" if the queue has never had the job.
+   */
+  async getJob(id: string, options: RequestOptions = {}): Promise<JobStatus> {
+    checkFields("options", options, REQUEST_OPTIONS);
+    const request: GetJobRequest = { id: checkId(id) };
+    const limits = { ...limitsOf(options), idempotent: true };
+    const { job, current } = await call<GetJobResponse>(this.#transport, "JobService/GetJob", request, limits);
+    return decodeStatus(job, current);
   }
 
   /** Calls any unary method of tierq.v1 in its JSON form, such as call("QueueService", "CreateQueue", { name }). */

@@ -1,9 +1,11 @@
 import { Reject } from "./outcomes.js";
-import { KIND_HEADER, type Message } from "./wire.js";
+import { type Header, KIND_HEADER, type Message } from "./wire.js";
 
 export interface Job<Payload = unknown> {
   /** QUEUE/PARTITION/ADDRESS, which is the same in each attempt. */
   readonly id: string;
+  /** Stays the same through dead-letter queues, redrives and moves, and no other job ever has it. */
+  readonly idempotencyKey: string;
   readonly kind: string;
   /** The body, parsed as JSON. Nothing checks its type at run time. */
   readonly payload: Payload;
@@ -31,23 +33,28 @@ export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Jobs[Kind
 
 /** Makes a job with which a test can call a handler. The payload passes through JSON, as a real payload does. */
 export function testJob<Payload>(payload: Payload, fields: Partial<Omit<Job, "payload">> = {}): Job<Payload> {
-  const job = decodeJob("test", { address: "1", receipt: "" }, new AbortController().signal);
+  const job = decodeJob(
+    "test",
+    { address: "1", receipt: "", publishedUnixMs: `${Date.now()}` },
+    new AbortController().signal,
+  );
   const body = JSON.stringify(payload);
-  return { ...job, kind: "test", publishedAt: new Date(), body, payload: JSON.parse(body), ...fields };
+  return { ...job, kind: "test", body, payload: JSON.parse(body), ...fields };
 }
 
 /** Decodes all but the payload, and cannot fail. */
 export function decodeJob(queue: string, message: Message, signal: AbortSignal): Job<undefined> {
-  const headers: Record<string, string> = Object.create(null);
-  for (const { name, value } of message.headers ?? []) headers[name] ??= text(value);
+  const headers = decodeHeaders(message.headers);
+  const id = `${queue}/${message.partition ?? 0}/${message.address}`;
   return {
-    id: `${queue}/${message.partition ?? 0}/${message.address}`,
+    id,
+    idempotencyKey: message.idempotencyKey ?? `${id}@${message.publishedUnixMs}`,
     kind: headers[KIND_HEADER] ?? "",
     payload: undefined,
-    body: text(message.body),
+    body: decodeText(message.body),
     attempt: message.attempt ?? 1,
     lastFailure: message.lastFailure ?? "",
-    key: text(message.key),
+    key: decodeText(message.key),
     headers,
     priority: message.priority ?? 0,
     publishedAt: new Date(Number(message.publishedUnixMs ?? 0)),
@@ -64,6 +71,12 @@ export function withPayload(job: Job): Job {
   }
 }
 
-function text(base64: string | undefined): string {
+export function decodeHeaders(list: Header[] = []): Record<string, string> {
+  const headers: Record<string, string> = Object.create(null);
+  for (const { name, value } of list) headers[name] ??= decodeText(value);
+  return headers;
+}
+
+export function decodeText(base64: string | undefined): string {
   return base64 ? Buffer.from(base64, "base64").toString() : "";
 }

@@ -29,9 +29,18 @@ export type FromThread =
   | { type: "failed"; error: ErrorFields }
   | { type: "stopped" };
 
-/** The worker sends exactly one "done" for each delivery. The thread uses the slot again only after that message. */
+/** The fields of a message with which the thread can settle it. */
+export type Receipt = Pick<Message, "partition" | "address" | "receipt">;
+
+/**
+ * The worker sends exactly one "done" for each delivery. The thread uses the slot again only after that message. A
+ * settle with unlessStopped is an ordinary failure, which a stop may have caused. "succeeded" follows the "done" of a
+ * stuck handler that has returned normally. "drained" follows "stop" when the worker waits for no more handlers.
+ */
 export type ToThread =
-  | { type: "done"; slot: number; settle: Settle }
+  | { type: "done"; slot: number; settle: Settle; unlessStopped: boolean }
+  | { type: "succeeded"; message: Receipt }
+  | { type: "drained" }
   | { type: "token"; token: string }
   | { type: "tokenFailed"; reason: string }
   | { type: "stop" };
@@ -67,6 +76,11 @@ export class Slots {
   /** Returns false if the job has started. */
   withdraw(slot: number): boolean {
     return Atomics.compareExchange(this.#words, slot, WAITING, WITHDRAWN) === WAITING;
+  }
+
+  /** Withdraws a job or, if the job has started, moves its deadline into the past. */
+  revoke(slot: number): void {
+    if (!this.withdraw(slot) && Atomics.load(this.#words, slot) > WAITING) Atomics.store(this.#words, slot, 1n);
   }
 
   /** Returns the time since the job's deadline, which is negative before the deadline and before the start. */

@@ -1,17 +1,20 @@
 import { types } from "node:util";
-import { describe, invalid } from "./errors.js";
+import { invalid } from "./errors.js";
+import { read, reasonOf } from "./failure.js";
 import { YEAR_MS } from "./time.js";
 import type { Settle } from "./wire.js";
 
 export type HoldScope = "message" | "key" | "group";
 
-export const ACK: Settle = { method: "Ack" };
-export const RELEASE: Settle = { method: "Release" };
+export const ACK: Settle = { method: "Ack", late: true };
+/** For a job that has not started, or that a stop has interrupted. The group's rate limit gets its token back. */
+export const GIVE_BACK: Settle = { method: "Release", unsent: true };
 
 /** Marks an outcome. Unlike instanceof, the mark also works if an application has two copies of this package. */
 const SETTLE = Symbol.for("tierq.settle");
-const MAX_REASON_BYTES = 255;
 const MAX_CAUSES = 16;
+/** A job that no handler can start uses no attempt, so without a delay it would keep the worker and the host busy. */
+const MIN_UNHANDLED_DELAY_MS = 100;
 
 class Outcome extends Error {
   constructor(message: string, settle: Settle, options?: ErrorOptions) {
@@ -42,7 +45,11 @@ export class Retry extends Outcome {
   readonly seconds: number;
 
   constructor(seconds: number, reason = `retry in ${seconds} s`, options?: ErrorOptions) {
-    super(reason, nack(reason, delayOf("Retry", seconds)), options);
+    super(
+      reason,
+      { method: "Nack", reason: reasonOf(reason, options?.cause), delayMs: delayOf("Retry", seconds) },
+      options,
+    );
     this.seconds = seconds;
   }
 }
@@ -52,7 +59,7 @@ export class Reject extends Outcome {
   override name = "Reject";
 
   constructor(reason: string, options?: ErrorOptions) {
-    super(reason, { method: "Reject", reason: describe(reason, MAX_REASON_BYTES) }, options);
+    super(reason, { method: "Reject", reason: reasonOf(reason, options?.cause) }, options);
   }
 }
 
@@ -61,7 +68,7 @@ export class Release extends Outcome {
   override name = "Release";
 
   constructor(options?: ErrorOptions) {
-    super("released", RELEASE, options);
+    super("released", { method: "Release" }, options);
   }
 }
 
@@ -71,16 +78,24 @@ function delayOf(outcome: string, seconds: number): number {
   return Math.min(Math.max(Math.ceil(seconds * 1000), 0), YEAR_MS);
 }
 
-export function nack(reason: unknown, delayMs?: number): Settle {
-  return { method: "Nack", reason: describe(reason, MAX_REASON_BYTES), delayMs };
+/** Releases a job that no handler can start. It becomes a dead letter if that lasts for giveUpAfterMs. */
+export function unhandled(why: string, delayMs: number, giveUpAfterMs: number): Settle {
+  return {
+    method: "Release",
+    unsent: true,
+    reason: reasonOf(why),
+    delayMs: Math.ceil(Math.max(delayMs, MIN_UNHANDLED_DELAY_MS)),
+    giveUpAfterMs: Math.ceil(giveUpAfterMs),
+  };
 }
 
 /** Returns the settle that a value asks for, if the value or one of its causes is an outcome. */
 export function requestedSettle(value: unknown): Settle | undefined {
-  let link = value as { [SETTLE]?: Settle; cause?: unknown } | undefined;
-  for (let depth = 0; types.isNativeError(link as unknown) && depth < MAX_CAUSES; depth++) {
-    if (link?.[SETTLE]) return link[SETTLE];
-    link = link?.cause as typeof link;
+  let link = value;
+  for (let depth = 0; types.isNativeError(link) && depth < MAX_CAUSES; depth++) {
+    const settle = read(link, SETTLE);
+    if (settle) return settle as Settle;
+    link = read(link, "cause");
   }
   return undefined;
 }

@@ -1,13 +1,21 @@
-import { describe, TierQError } from "./errors.js";
+import { TierQError } from "./errors.js";
+import { detailOf, headline, read, reasonOf } from "./failure.js";
 import { decodeJob, type Job, withPayload } from "./job.js";
-import { type Delivery, type Slots, STUCK_AFTER_MS } from "./link.js";
-import { ACK, nack, RELEASE, Reject, Release, Retry, requestedSettle } from "./outcomes.js";
-import { Condition } from "./time.js";
+import { type Delivery, type Receipt, type Slots, STUCK_AFTER_MS } from "./link.js";
+import { ACK, GIVE_BACK, Reject, requestedSettle, unhandled } from "./outcomes.js";
+import { Condition, HOUR_MS } from "./time.js";
 import type { Settle } from "./wire.js";
 import type { LogFields, Route, WorkConfig } from "./work-options.js";
 
+/** A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after an hour. */
+const STILL_RUNS = unhandled("an earlier attempt still runs: its handler ignores job.signal", 5000, HOUR_MS);
+/** For this long after the success of a cancelled handler, a delivery of its job is one that has crossed the ack. */
+const CROSSING_MS = 60_000;
+
 export interface RunnerHooks {
-  done(slot: number, settle: Settle): void;
+  done(slot: number, settle: Settle, unlessStopped: boolean): void;
+  /** Acks a job that has been reported as done. */
+  succeeded(message: Receipt): void;
   /** Stops the worker with an error. */
   fail(error: TierQError): void;
   hasKeyOrder(): Promise<boolean>;
@@ -17,12 +25,18 @@ export interface RunnerHooks {
 interface Run {
   slot: number;
   job: Job;
+  receipt: Receipt;
   controller: AbortController;
   /** The group's limit of jobs in flight for each key. */
   maxPerKey: number;
   state: "waiting" | "running" | "stuck" | "ended";
   /** Fires at the time limit or, after a cancellation, when the handler counts as stuck. */
   timer?: NodeJS.Timeout;
+}
+
+/** Thrown instead of starting a handler. */
+class NotStarted {
+  constructor(readonly settle: Settle) {}
 }
 
 /** Runs handlers with their time limits, and turns each result into a settle. */
@@ -34,6 +48,8 @@ export class Runner {
   readonly #toStart: Run[] = [];
   /** Handlers that go on after their signal has aborted. The fleet may deliver their jobs and keys again. */
   readonly #cancelled = new Set<Run>();
+  /** The jobs that have succeeded within CROSSING_MS although their lease may have been over. */
+  readonly #succeeded = new Set<string>();
   readonly #changed = new Condition();
   #stuck = 0;
   #stopping = false;
@@ -47,7 +63,9 @@ export class Runner {
   add({ slot, message }: Delivery): void {
     const controller = new AbortController();
     const job = decodeJob(this.#config.subscription.queue, message, controller.signal);
-    const run: Run = { slot, job, controller, state: "waiting", maxPerKey: message.maxInFlightPerKey ?? Infinity };
+    const receipt = { partition: message.partition, address: message.address, receipt: message.receipt };
+    const maxPerKey = message.maxInFlightPerKey ?? Infinity;
+    const run: Run = { slot, job, receipt, controller, state: "waiting", maxPerKey };
     this.#bySlot.set(slot, run);
     if (this.#toStart.push(run) === 1) setImmediate(() => this.#startNext());
   }
@@ -57,12 +75,12 @@ export class Runner {
     if (run) this.#cancel(run, reason("LEASE_LOST", "the job's lease is lost, so another worker may have the job"));
   }
 
-  /** Starts no more jobs, and resolves when each job has been reported. */
-  async drain(): Promise<void> {
+  /** Starts no more jobs, and resolves when each job has been reported. A stuck handler may still succeed. */
+  async drain(awaitStuck: boolean): Promise<void> {
     const idle = () => this.#bySlot.size === 0;
     this.#stopping = true;
     this.#changed.notify();
-    await this.#changed.until(idle, this.#config.subscription.drainMs);
+    await this.#changed.until(() => idle() && !(awaitStuck && this.#stuck > 0), this.#config.subscription.drainMs);
     this.cancelAll(reason("WORKER_STOPPED", "the worker stops, and its drain time has passed"));
     await this.#changed.until(idle);
   }
@@ -82,17 +100,18 @@ export class Runner {
     try {
       const result = await (this.#cancelled.size > 0 ? this.#startInTurn(run) : this.#start(run));
       if (requestedSettle(result)) throw result; // An outcome that is returned by mistake must not finish the job.
-      this.#end(run, () => ACK);
+      this.#end(run, true);
     } catch (error) {
-      this.#end(run, () => this.#settleFailure(run, error));
+      this.#end(run, false, error);
     }
   }
 
   #start(run: Run): unknown {
-    if (this.#stopping || run.job.signal.aborted) throw new Release();
+    if (this.#succeeded.size > 0 && this.#succeeded.delete(identityOf(run.job))) throw new NotStarted(ACK);
+    if (this.#stopping || run.job.signal.aborted) throw new NotStarted(GIVE_BACK);
     const { handler, timeoutMs } = this.#route(run.job.kind);
     const job = withPayload(run.job);
-    if (!this.#slots.start(run.slot, timeoutMs)) throw new Release();
+    if (!this.#slots.start(run.slot, timeoutMs)) throw new NotStarted(GIVE_BACK);
     run.state = "running";
     const expire = () => this.#cancel(run, reason("JOB_TIMEOUT", `the time limit of ${timeoutMs} ms has passed`));
     if (timeoutMs !== Infinity) run.timer = setTimeout(expire, timeoutMs);
@@ -103,7 +122,8 @@ export class Runner {
     if (kind === "") throw new Reject('the message has no kind: set the header "kind"');
     const route = this.#config.routes.get(kind);
     if (route) return route;
-    throw new Retry(this.#config.unknownKindDelayMs / 1000, `unknown kind ${JSON.stringify(kind.slice(0, 128))}`);
+    const why = `unknown kind ${JSON.stringify(kind.slice(0, 128))}`;
+    throw new NotStarted(unhandled(why, this.#config.unknownKindDelayMs, this.#config.unknownKindTimeoutMs));
   }
 
   /**
@@ -117,14 +137,12 @@ export class Runner {
     const limit = cancelled().some(ofKey) && (await this.#hooks.hasKeyOrder()) ? 1 : run.maxPerKey;
     const running = () => [...this.#bySlot.values()].filter((other) => other.state === "running" && ofKey(other));
     const stuck = () => cancelled().filter((other) => other.state === "stuck" && ofKey(other));
-    const earlier = () => cancelled().find((other) => other.job.id === job.id);
+    const earlier = () => cancelled().find((other) => identityOf(other.job) === identityOf(job));
     const over = () => this.#stopping || job.signal.aborted;
     const free = () => over() || (!earlier() && running().length + stuck().length < limit);
     const blocked = () => !over() && stuck().length >= limit;
     while (!free()) {
-      if (earlier()?.state === "stuck") {
-        throw new Error("an earlier attempt still runs: its handler ignores job.signal");
-      }
+      if (earlier()?.state === "stuck") throw new NotStarted(STILL_RUNS);
       if (!blocked()) {
         await this.#changed.until(() => free() || blocked() || earlier()?.state === "stuck");
         continue;
@@ -132,7 +150,7 @@ export class Runner {
       this.#config.log("warn", "a job waits for a stuck handler of its key", about(job));
       if (!(await this.#changed.until(() => !blocked(), this.#config.subscription.drainMs))) {
         this.#hooks.fail(stuckError(`the job ${stuck()[0]?.job.id} blocks its key`));
-        throw new Release();
+        throw new NotStarted(GIVE_BACK);
       }
     }
     return this.#start(run);
@@ -154,49 +172,79 @@ export class Runner {
     const stuck = ++this.#stuck;
     this.#config.log("error", "a handler ignores job.signal, and is left running", { ...about(run.job), stuck });
     if (stuck >= this.#config.maxStuck && !this.#stopping) this.#hooks.fail(stuckError(`${stuck} are stuck`));
-    this.#report(run, this.#settleFailure(run, "the handler ignores job.signal"));
+    this.#reportFailure(run, "the handler ignores job.signal");
     this.#changed.notify();
   }
 
-  #end(run: Run, settle: () => Settle): void {
+  #end(run: Run, succeeded: boolean, error?: unknown): void {
     clearTimeout(run.timer);
     this.#cancelled.delete(run);
-    if (run.state === "stuck") {
-      const fields = { ...about(run.job), stuck: --this.#stuck };
-      this.#config.log("warn", "a stuck handler has returned, and its result is dropped", fields);
-    } else {
-      this.#report(run, settle());
-    }
+    // While a handler blocks the event loop, only the shared deadline shows that the thread has given up the lease.
+    if (succeeded && (run.job.signal.aborted || this.#slots.overdueMs(run.slot) > 0)) this.#remember(run.job);
+    if (run.state === "stuck") this.#endStuck(run, succeeded, error);
+    else if (succeeded) this.#report(run, ACK);
+    else if (run.state === "waiting" && error instanceof NotStarted) this.#report(run, error.settle);
+    else this.#reportFailure(run, error);
     run.state = "ended";
     this.#changed.notify();
   }
 
-  #report(run: Run, settle: Settle): void {
-    this.#bySlot.delete(run.slot);
-    this.#hooks.done(run.slot, settle);
+  #endStuck(run: Run, succeeded: boolean, error: unknown): void {
+    const fields = { ...about(run.job), stuck: --this.#stuck };
+    if (succeeded) {
+      this.#hooks.succeeded(run.receipt);
+      this.#config.log("warn", "a stuck handler has succeeded, so its job is finished", fields);
+    } else {
+      this.#config.log("warn", "a stuck handler has ended", { ...fields, error: reasonOf(headline(error), error) });
+    }
   }
 
-  /** Chooses the settle for a thrown value, and logs a failed attempt. */
-  #settleFailure({ job }: Run, error: unknown): Settle {
-    const cancellation: TierQError | undefined = job.signal.reason;
-    const { name, stack } = error instanceof Error ? error : { name: "", stack: "" };
-    // Before the drain time has passed, a handler may have used the signal that stops the worker.
-    const usedStopSignal = this.#stopping && (name === "AbortError" || error === this.#config.signal?.reason);
-    const interrupted = cancellation ? cancellation.code !== "JOB_TIMEOUT" : usedStopSignal;
-    const text = failureText(error, cancellation);
+  #remember(job: Job): void {
+    const identity = identityOf(job);
+    this.#succeeded.add(identity);
+    setTimeout(() => this.#succeeded.delete(identity), CROSSING_MS).unref();
+  }
+
+  #report(run: Run, settle: Settle, unlessStopped = false): void {
+    this.#bySlot.delete(run.slot);
+    this.#hooks.done(run.slot, settle, unlessStopped);
+  }
+
+  /** An ordinary error uses no attempt after a stop or a lost lease, unless the time limit came first. */
+  #reportFailure(run: Run, error: unknown): void {
+    const cancellation: TierQError | undefined = run.job.signal.reason;
     const requested = requestedSettle(error);
-    const settle = requested ?? (interrupted ? RELEASE : nack(text));
-    if (settle.method !== "Release") {
-      const trace = stack && !requested ? { stack: describe(stack, 4096) } : undefined;
-      this.#config.log("warn", "a job has failed", { ...about(job), error: text, ...trace });
+    const interrupted = cancellation ? cancellation.code !== "JOB_TIMEOUT" : this.#stopping;
+    const text = failureText(error, cancellation);
+    if (!requested && interrupted) {
+      const expected = error === cancellation || read(error, "name") === "AbortError";
+      const fields = { ...about(run.job), error: text };
+      if (!expected) this.#config.log("warn", "a job was interrupted, and uses no attempt", fields);
+      this.#report(run, GIVE_BACK);
+      return;
     }
-    return settle;
+    const settle = requested ?? { method: "Nack", reason: text };
+    if (settle.method === "Nack" || settle.method === "Reject") {
+      const detail = detailOf(error);
+      this.#config.log("warn", "a job has failed", { ...about(run.job), error: settle.reason, stack: detail });
+      this.#report(run, { ...settle, detail }, !requested && !cancellation);
+    } else {
+      this.#report(run, settle);
+    }
   }
 }
 
 function failureText(error: unknown, cancellation: TierQError | undefined): string {
-  if (!cancellation) return describe(error);
-  return error === cancellation ? cancellation.text : `${cancellation.text}: ${describe(error)}`;
+  if (!cancellation) return reasonOf(headline(error), error);
+  if (error === cancellation) return cancellation.text;
+  // An AbortError has the cancellation as its cause, which the text names already.
+  const cause = read(error, "cause") === cancellation ? undefined : error;
+  return reasonOf(`${cancellation.text}: ${headline(error)}`, cause);
+}
+
+/** A queue that was deleted and created again repeats its ids. */
+function identityOf(job: Job): string {
+  return `${job.id}@${job.publishedAt.getTime()}`;
 }
 
 function reason(code: string, text: string): TierQError {

@@ -1,13 +1,17 @@
-/** One Ctrl-C can arrive twice: from the terminal, and from a parent such as npm. */
-const SAME_SIGNAL_MS = 500;
+/** One stop can arrive twice: from a terminal or a supervisor, and from a parent such as npm. */
+const SAME_SIGNAL_MS = 1000;
 
 const stoppers = new Set<() => void>();
+/** These stay for SAME_SIGNAL_MS, because after a quick drain the signal's copy may still be on its way. */
+const signalled = new WeakSet<() => void>();
 
-/** Calls stop at the first SIGINT or SIGTERM, and returns the removal. A second signal ends the process as usual. */
+/** Calls stop at the first SIGINT or SIGTERM, and returns the removal. A later signal ends the process as usual. */
 export function onStopSignal(stop: () => void): () => void {
   if (stoppers.size === 0) process.on("SIGINT", stopAll).on("SIGTERM", stopAll);
   stoppers.add(stop);
-  return () => removeStopper(stop);
+  return () => {
+    if (!signalled.has(stop)) removeStopper(stop);
+  };
 }
 
 function removeStopper(stop: () => void): void {
@@ -17,6 +21,7 @@ function removeStopper(stop: () => void): void {
 
 function stopAll(): void {
   for (const stop of stoppers) {
+    signalled.add(stop);
     stop();
     setTimeout(removeStopper, SAME_SIGNAL_MS, stop).unref();
   }

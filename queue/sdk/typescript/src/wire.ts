@@ -84,6 +84,7 @@ export interface Message {
   leaseMs?: string;
   lastFailure?: string;
   maxInFlightPerKey?: number;
+  idempotencyKey?: string;
 }
 
 export interface ReceiveResponse {
@@ -91,7 +92,8 @@ export interface ReceiveResponse {
   warning?: string;
 }
 
-export interface AckRequest {
+/** The fields that all calls about receipts share. */
+export interface Receipts {
   queue: string;
   group: string;
   receipts: string[];
@@ -99,22 +101,34 @@ export interface AckRequest {
   acrossHomes: boolean;
 }
 
-export interface NackRequest extends AckRequest {
-  reason: string;
-  delayMs?: number;
+export interface AckRequest extends Receipts {
+  late: boolean;
 }
 
-export interface ReleaseRequest extends AckRequest {
+export interface NackRequest extends Receipts {
+  reason: string;
+  delayMs?: number;
+  detail?: string;
+  worker?: string;
+}
+
+export interface ReleaseRequest extends Receipts {
   delayMs?: number;
   hold?: string;
   leaving?: string;
+  unsent?: boolean;
+  reason?: string;
+  giveUpAfterMs?: number;
+  worker?: string;
 }
 
-export interface RejectRequest extends AckRequest {
+export interface RejectRequest extends Receipts {
   reason: string;
+  detail?: string;
+  worker?: string;
 }
 
-export interface ExtendRequest extends AckRequest {
+export interface ExtendRequest extends Receipts {
   leaseMs: number;
 }
 
@@ -132,7 +146,65 @@ export interface SettleResponse {
   results: SettleResult[];
 }
 
-type Call<Method, Request> = { method: Method } & Omit<Request, keyof AckRequest>;
+export interface GetJobRequest {
+  id: string;
+}
+
+export interface GetJobResponse {
+  job?: Job;
+  current?: Job[];
+}
+
+export interface Job {
+  id?: string;
+  queue?: string;
+  partition?: number;
+  address?: string;
+  state?: string;
+  idempotencyKey?: string;
+  message?: BrowsedMessage;
+  groups?: JobInGroup[];
+  history?: Attempt[];
+  historyOmitted?: number;
+  movedTo?: string[];
+  movesForgotten?: boolean;
+}
+
+export interface BrowsedMessage {
+  body?: string;
+  headers?: Header[];
+  key?: string;
+  priority?: number;
+  publishedUnixMs?: string;
+  visibleUnixMs?: string;
+  expiresUnixMs?: string;
+}
+
+export interface JobInGroup {
+  group?: string;
+  state?: string;
+  attempts?: number;
+  reason?: string;
+  notBeforeUnixMs?: string;
+  consumer?: string;
+  movedTo?: string;
+  suspect?: boolean;
+  unhandledSinceUnixMs?: string;
+}
+
+export interface Attempt {
+  attempt?: number;
+  outcome?: string;
+  startedUnixMs?: string;
+  durationMs?: string;
+  consumer?: string;
+  reason?: string;
+  detail?: string;
+  queue?: string;
+  group?: string;
+}
+
+type Call<Method, Request> = { method: Method } & Omit<Request, keyof Receipts>;
 
 /** A call about receipts, without the fields that all these calls share. */
 export type Settle =

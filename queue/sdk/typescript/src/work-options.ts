@@ -37,8 +37,10 @@ export interface WorkOptions<Jobs = Record<string, unknown>> {
   drainMs?: number;
   /** Replaces the group's lease: 1 s to 12 h. */
   leaseMs?: number;
-  /** When a job without a handler is retried. Each such delivery uses an attempt. Defaults to 1 minute. */
+  /** When a job without a handler comes again. Such a delivery uses no attempt. Defaults to 5 s. */
   unknownKindDelayMs?: number;
+  /** How long a job may find no handler before it becomes a dead letter. Defaults to 24 h. */
+  unknownKindTimeoutMs?: number;
   /** The number of stuck handlers at which the worker fails. Defaults to twice the concurrency, and at least 10. */
   maxStuck?: number;
   /** The name in `tierq group consumers`. Defaults to the machine's name, the process id and a random part. */
@@ -52,6 +54,8 @@ export interface Subscription {
   queue: string;
   group: string;
   consumer: string;
+  /** The machine's name and the process id. */
+  worker: string;
   concurrency: number;
   drainMs: number;
   leaseMs?: number;
@@ -66,6 +70,7 @@ export interface WorkConfig {
   subscription: Subscription;
   routes: Map<string, Route>;
   unknownKindDelayMs: number;
+  unknownKindTimeoutMs: number;
   maxStuck: number;
   signal?: AbortSignal;
   log(level: keyof Logger, message: string, fields: LogFields): void;
@@ -81,6 +86,7 @@ const FIELDS = [
   "drainMs",
   "leaseMs",
   "unknownKindDelayMs",
+  "unknownKindTimeoutMs",
   "maxStuck",
   "consumer",
   "logger",
@@ -88,19 +94,22 @@ const FIELDS = [
 
 export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): WorkConfig {
   checkFields("options", options, FIELDS);
-  const { group = "$default", concurrency = 1, drainMs = 25_000, leaseMs, unknownKindDelayMs = 60_000 } = options;
-  const { consumer = `${hostname().slice(0, 60)}-${process.pid}-${randomUUID().slice(0, 8)}` } = options;
+  const { group = "$default", concurrency = 1, drainMs = 25_000, leaseMs, unknownKindDelayMs = 5000 } = options;
+  const worker = `${hostname().slice(0, 60)}-${process.pid}`;
+  const { consumer = `${worker}-${randomUUID().slice(0, 8)}` } = options;
   return {
     subscription: {
       queue: checkName("queue", queue),
       group: group === "" || group === "$default" ? "" : checkName("group", group),
       consumer: checkText("consumer", consumer, 80),
+      worker,
       concurrency: checkInteger("concurrency", concurrency, 1, 10_000),
       drainMs: checkNumber("drainMs", drainMs, 0, MAX_LEASE_MS),
       leaseMs: leaseMs === undefined ? undefined : checkInteger("leaseMs", leaseMs, 1000, MAX_LEASE_MS),
     },
     routes: routesOf(options as WorkOptions, handlers),
     unknownKindDelayMs: checkNumber("unknownKindDelayMs", unknownKindDelayMs, 0, YEAR_MS),
+    unknownKindTimeoutMs: checkNumber("unknownKindTimeoutMs", options.unknownKindTimeoutMs ?? 24 * HOUR_MS, 1, YEAR_MS),
     maxStuck: checkInteger("maxStuck", options.maxStuck ?? Math.max(10, 2 * concurrency), 1, 1_000_000),
     signal: checkSignal(options.signal),
     log: logTo(options.logger ?? { warn: printLine, error: printLine }, { queue, group }),

@@ -36,7 +36,8 @@ export class Worker {
     this.#tokenSource = tokenSource;
     this.#thread = startThread({ settings, subscription, slots, hosts, hasTokenFunction: tokenSource !== undefined });
     this.#runner = new Runner(config, new Slots(slots), {
-      done: (slot, settle) => this.#post({ type: "done", slot, settle }),
+      done: (slot, settle, unlessStopped) => this.#post({ type: "done", slot, settle, unlessStopped }),
+      succeeded: (message) => this.#post({ type: "succeeded", message }),
       fail: (error) => this.#stop(error),
       hasKeyOrder: () => this.#hasKeyOrder(),
     });
@@ -87,7 +88,7 @@ export class Worker {
       this.#config.log("error", "the worker stops", { error: failure.message });
     }
     this.#post({ type: "stop" });
-    this.#drained ??= this.#runner.drain();
+    this.#drained ??= this.#runner.drain(!failure).then(() => this.#post({ type: "drained" }));
   }
 
   async #sendToken(): Promise<void> {

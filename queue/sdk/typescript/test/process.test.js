@@ -22,8 +22,8 @@ const PRELUDE = `
   const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);`;
 const ONE_JOB = `tq.work(queue, { group: "g" }, { k: () => process.kill(process.pid, "SIGTERM") });`;
 
-function node(t, q, args, { env, cwd = packageDir } = {}) {
-  const child = start(process.execPath, args, { cwd, env: { TIERQ_ADDR: host.addr, QUEUE: q.name, ...env } });
+function node(t, q, args, { env, cwd = packageDir, detached } = {}) {
+  const child = start(process.execPath, args, { cwd, detached, env: { TIERQ_ADDR: host.addr, QUEUE: q.name, ...env } });
   t.after(() => child.kill());
   child.says = (text) => until(`the process prints ${text}`, () => child.stdout.includes(text));
   return child;
@@ -110,6 +110,47 @@ describe("a process", { concurrency: 4 }, () => {
     child.kill("SIGINT");
     await child.says("stopping");
     assert.equal(await child.kill("SIGTERM"), "SIGTERM");
+  });
+
+  test("outlives the echo of a signal after a quick drain", async (t) => {
+    const q = await createQueue(tq);
+    await q.add("k");
+    const child = script(
+      t,
+      q,
+      `
+      let first;
+      process.once("SIGTERM", () => { first = Date.now(); });
+      await ${ONE_JOB}
+      if (Date.now() - first < 900) process.kill(process.pid, "SIGTERM");
+      say(true);`,
+    );
+    assert.equal(await child.ended, 0, child.stderr);
+    assert.equal(child.stdout, "true\n");
+  });
+
+  test("uses no attempt if a signal to its process group ends the children of its handlers", async (t) => {
+    const q = await createQueue(tq);
+    await q.add("k", 4);
+    const code = `
+      import { execFile } from "node:child_process";
+      const k = () => new Promise((_, reject) => execFile("sleep", ["3600"], reject).on("spawn", () => say("child")));
+      await tq.work(queue, { group: "g", concurrency: 4 }, { k });`;
+    const { child, ended, says } = script(t, q, code, { detached: true });
+    await says("child\n".repeat(4));
+    process.kill(-child.pid, "SIGTERM");
+    assert.equal(await ended, 0);
+    await q.reach("ready", 4);
+  });
+
+  test("finishes a job whose handler blocks past its time limit and its lease, and runs it once", async (t) => {
+    const q = await createQueue(tq, { config: { leaseMs: 1000, maxAttempts: 100, backoffBaseMs: 1 } });
+    await q.add("k");
+    const k = `() => { say("run"); block(4000); }`;
+    const child = script(t, q, `await tq.work(queue, { group: "g", concurrency: 2, timeoutMs: 10 }, { k: ${k} })`);
+    await q.reach("acked", 1);
+    assert.equal(await child.kill("SIGTERM"), 0);
+    assert.equal(child.stdout, "run\n");
   });
 
   test("cancels its jobs and fails if the lease thread dies", async (t) => {

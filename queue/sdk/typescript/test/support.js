@@ -49,6 +49,8 @@ export async function createQueue(tq, { config, ...spec } = {}) {
         queue,
         range(n).map((payload) => ({ kind, payload, ...options })),
       ),
+    /** Returns the outcome and the reason of each failed delivery. */
+    history: async ({ id }) => (await tq.getJob(id)).history.map(({ outcome, reason }) => `${outcome}: ${reason}`),
     async deadReasons(n) {
       await reach("dead", n);
       const { deadLetters } = await call("GroupService", "ListDeadLetters", { queue, group: "g" });

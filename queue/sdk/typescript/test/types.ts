@@ -10,7 +10,11 @@ const tq = new TierQ<Jobs>();
 await tq.enqueue("q", "welcome", { to: "ada" });
 await tq.work("q", { timeoutMsByKind: { resize: 5 } }, { resize: (job) => job.payload.width.toFixed() });
 await new TierQ().work("q", {}, { welcome: (job: Job<Jobs["welcome"]>) => job.payload.to });
+const status = await tq.getJob((await tq.enqueue("q", "resize", { width: 1 })).id);
+status.history.map((attempt) => attempt.outcome === "lost" && attempt.detail.length);
 
+// @ts-expect-error: no such state
+void (status.state === "done");
 // @ts-expect-error: an unknown kind
 await tq.enqueue("q", "goodbye", { to: "ada" });
 // @ts-expect-error: the payload of another kind

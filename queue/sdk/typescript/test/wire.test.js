@@ -3,10 +3,11 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
-const proto = read("../../../api/tierq/v1/tierq.proto");
+const proto = ["tierq", "job"].map((name) => read(`../../../api/tierq/v1/${name}.proto`)).join("");
 const source = read("../src/wire.ts");
 
 function protoFields(name) {
+  if (name === "Receipts") return protoFields("AckRequest");
   const [, body] = new RegExp(`^message ${name} {(.*?)^}`, "ms").exec(proto);
   const fields = [...body.matchAll(/^ +(repeated )?(?:optional )?(\w+) (\w+) = \d+/gm)];
   const sent = /Request$|^OutMessage$/.test(name);

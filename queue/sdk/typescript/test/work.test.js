@@ -32,9 +32,10 @@ describe("a worker", { concurrency: 6 }, () => {
     const { id } = await tq.enqueue(q.name, "grüße", { to: "😀" }, { key: "a\0\n", priority: 3, headers: { h: "é" } });
     const seen = gate();
     startWorker(t, tq, q, {}, { grüße: (job) => (job.attempt === 1 ? new Retry(0, "busy") : seen.open(job)) });
-    const { signal, publishedAt, headers, ...facts } = await seen.opened;
+    const { signal, publishedAt, headers, idempotencyKey, ...facts } = await seen.opened;
     const content = { kind: "grüße", payload: { to: "😀" }, body: '{"to":"😀"}', key: "a\0\n", priority: 3 };
     assert.deepEqual(facts, { id, attempt: 2, lastFailure: "busy", ...content });
+    assert.equal(idempotencyKey, `${id}@${publishedAt.getTime()}`);
     assert.deepEqual({ ...headers }, { kind: "grüße", h: "é" });
     assert.ok(!signal.aborted && Math.abs(publishedAt - Date.now()) < 600_000);
   });
@@ -48,18 +49,16 @@ describe("a worker", { concurrency: 6 }, () => {
       nothing: throws(undefined),
       slow: untilAborted,
     };
-    for (const kind of [...Object.keys(handlers), "constructor"])
-      await tq.enqueue(q.name, kind, "SECRET", { key: "SECRET" });
+    for (const kind of Object.keys(handlers)) await tq.enqueue(q.name, kind, "SECRET", { key: "SECRET" });
     const worker = startWorker(t, tq, q, { timeoutMsByKind: { slow: 20 } }, handlers);
-    assert.deepEqual(await q.deadReasons(6), [
+    assert.deepEqual(await q.deadReasons(5), [
       "é".repeat(127),
       "\ufffd",
       "a value without a text was thrown",
       "undefined",
       "the time limit of 20 ms has passed",
-      'unknown kind "constructor"',
     ]);
-    assert.equal(worker.log.filter((line) => line.includes("a job has failed")).length, 6);
+    assert.equal(worker.log.filter((line) => line.includes("a job has failed")).length, 5);
     assert.doesNotMatch(worker.log.join(), /SECRET/);
   });
 
@@ -232,8 +231,10 @@ describe("a worker", { concurrency: 6 }, () => {
   test("does not run a job beside its stuck attempt, and fails at maxStuck", async (t) => {
     const q = await createQueue(tq, { config: { maxAttempts: 2, backoffBaseMs: 1 } });
     await q.add("k", 1, { key: "a" });
-    const worker = startWorker(t, tq, q, { timeoutMs: 10, maxStuck: 2 }, { k: never });
-    assert.match((await q.deadReasons(1))[0], /an earlier attempt still runs/);
+    const k = t.mock.fn(never);
+    const worker = startWorker(t, tq, q, { timeoutMs: 10, maxStuck: 2 }, { k });
+    await worker.logs(/given back.*an earlier attempt still runs/);
+    assert.deepEqual([k.mock.callCount(), await q.count("dead")], [1, 0]);
     await q.add("k", 1, { key: "a" });
     await assert.rejects(worker.ended, { code: "HANDLERS_STUCK", message: /2 are stuck/ });
   });

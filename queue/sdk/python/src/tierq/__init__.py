@@ -5,21 +5,28 @@ from ._errors import Error, StuckError
 from ._job import Cancelled, Hold, Job, Reject, Release, Retry
 from ._message import Message, MessageOptions
 from ._publish import BatchError, Published
+from ._status import Attempt, AttemptOutcome, JobInGroup, JobState, JobStatus, StoredMessage
 from ._worker import Worker
 
 __all__ = [
+    "Attempt",
+    "AttemptOutcome",
     "BatchError",
     "Cancelled",
     "Client",
     "Error",
     "Hold",
     "Job",
+    "JobInGroup",
+    "JobState",
+    "JobStatus",
     "Message",
     "MessageOptions",
     "Published",
     "Reject",
     "Release",
     "Retry",
+    "StoredMessage",
     "StuckError",
     "Worker",
 ]

@@ -2,27 +2,35 @@
 
 An attempt is waiting, running, cancelled, and at last ended or stuck. It waits only while another handler runs the same
 job, or its key has as many handlers as key order or the group's limit allows. A stuck attempt is settled and gives up
-its place, but counts as a handler until it returns.
+its place, but counts as a handler until it returns. Its success still finishes the job.
 """
 
 import asyncio
+import json
+import logging
 import math
 import time
-import traceback
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 
 from . import _wire
 from ._errors import StuckError
 from ._executor import Executor, Route
-from ._job import Cancelled, Job, Reject, Release, Retry
+from ._failure import describe, reason_of
+from ._job import Cancelled, Job, Reject
 from ._leases import Lease, Leases
-from ._log import log
-from ._outcome import RELEASE, SIGNALS, outcome_of
+from ._log import Warnings, log, log_failure
+from ._outcome import ACK, GIVE_BACK, Outcome, nack, requested_outcome, unhandled
 
 STUCK_AFTER = 1
+# A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after this time.
+_STUCK_DELAY = 5
+_STUCK_TIMEOUT = 3600
+# For this long after the success of a cancelled handler, a delivery of its job is one that has crossed the ack.
+_CROSSING = 60
 
 
 @dataclass(frozen=True)
@@ -32,6 +40,7 @@ class Config:
     drain: float
     max_stuck: int
     unknown_kind_delay: float
+    unknown_kind_timeout: float
 
 
 @dataclass(eq=False, slots=True)
@@ -46,43 +55,53 @@ class _Attempt:
 
 
 class Attempts:
-    def __init__(self, config: Config, leases: Leases, executor: Executor, fail: Callable[[Exception], None]) -> None:
+    def __init__(
+        self, config: Config, leases: Leases, executor: Executor, warn: Warnings, fail: Callable[[Exception], None]
+    ) -> None:
         self._config = config
         self._leases = leases
         self._executor = executor
+        self._warn = warn
         self._fail = fail
         self._waiting: list[_Attempt] = []
         self._running: dict[str, _Attempt] = {}
         self._stuck: dict[str, _Attempt] = {}
         self._handlers: Counter[str] = Counter()  # running or stuck, by key
+        self._succeeded: dict[tuple[str, datetime], float] = {}  # the end of _CROSSING, by identity
         self._stopping = False
 
     def __len__(self) -> int:
         return len(self._waiting) + len(self._running)
 
+    @property
+    def has_stuck(self) -> bool:
+        return bool(self._stuck)
+
     def add(self, job: Job, message: _wire.Message, key_order: bool) -> None:
         key_limit = 1 if key_order else message.get("maxInFlightPerKey", math.inf)
-        attempt = _Attempt(job, message.get("body", ""), self._leases.add(message), key_limit if job.key else math.inf)
+        lease = self._leases.add(job.id, message)
+        attempt = _Attempt(job, message.get("body", ""), lease, key_limit if job.key else math.inf)
         attempt.lease.on_lost = partial(self._lost, attempt)
         holder = self._running.get(job.id)
-        if holder and not holder.cancelled and _same(holder.job, job):
+        if holder and not holder.cancelled and _identity(holder.job) == _identity(job):
             # The job came again, for example from a new home. Its handler goes on under the new lease.
             self._leases.forget(holder.lease)
             holder.lease = attempt.lease
             holder.lease.on_lost = partial(self._lost, holder)
         elif self._stopping or len(self) >= self._config.concurrency:
-            self._leases.settle(attempt.lease, RELEASE)
+            self._leases.settle(attempt.lease, GIVE_BACK)
         elif not job.kind:
             self._settle(attempt, Reject('the message has no kind: set the header "kind"'))
         elif job.kind not in self._config.routes:
-            self._settle(attempt, Retry(self._config.unknown_kind_delay, f'unknown kind "{job.kind[:128]}"'))
+            why = f"unknown kind {json.dumps(job.kind[:128], ensure_ascii=False)}"
+            self._postpone(attempt, unhandled(why, self._config.unknown_kind_delay, self._config.unknown_kind_timeout))
         else:
             self._start_or_wait(attempt)
 
     def stop(self) -> None:
         self._stopping = True
         while self._waiting:
-            self._settle(self._waiting.pop(), Release())
+            self._leases.settle(self._waiting.pop().lease, GIVE_BACK)
 
     def cancel_all(self) -> None:
         for attempt in self._running.values():
@@ -98,6 +117,7 @@ class Attempts:
                 self._cancel(attempt)
             elif now >= attempt.deadline + STUCK_AFTER:
                 self._abandon(attempt)
+        self._succeeded = {key: end for key, end in self._succeeded.items() if end > now}
         waiting, self._waiting = self._waiting, []
         for attempt in waiting:
             self._start_or_wait(attempt)
@@ -106,8 +126,11 @@ class Attempts:
 
     def _start_or_wait(self, attempt: _Attempt) -> None:
         stuck = self._stuck.get(attempt.job.id)
-        if stuck and _same(stuck.job, attempt.job):
-            self._settle(attempt, StuckError("an earlier attempt still runs: its handler ignores cancellation"))
+        if self._succeeded.pop(_identity(attempt.job), None):
+            self._leases.settle(attempt.lease, ACK)
+        elif stuck and _identity(stuck.job) == _identity(attempt.job):
+            why = "an earlier attempt still runs: its handler ignores cancellation"
+            self._postpone(attempt, unhandled(why, _STUCK_DELAY, _STUCK_TIMEOUT))
         elif stuck or attempt.job.id in self._running or self._handlers[attempt.job.key] >= attempt.key_limit:
             blocked = stuck or sum(one.job.key == attempt.job.key for one in self._stuck.values()) >= attempt.key_limit
             attempt.deadline = min(attempt.deadline, time.monotonic() + self._config.drain) if blocked else math.inf
@@ -123,16 +146,19 @@ class Attempts:
         self._handlers[attempt.job.key] -= 1
         if not self._handlers[attempt.job.key]:
             del self._handlers[attempt.job.key]
-        if self._stuck.pop(attempt.job.id, None):
-            log.warning("%s: the stuck handler has returned, and its result is dropped", _about(attempt.job))
-            return
-        del self._running[attempt.job.id]
-        if self._stopping and isinstance(error, asyncio.CancelledError):
-            attempt.cancelled = True  # asyncio.run cancels all tasks when the application ends.
-        self._settle(attempt, error)
+        if error is None and attempt.cancelled:
+            self._succeeded[_identity(attempt.job)] = time.monotonic() + _CROSSING
+        if not self._stuck.pop(attempt.job.id, None):
+            del self._running[attempt.job.id]
+            self._settle(attempt, error)
+        elif error is None:
+            _log(logging.WARNING, attempt.job, "the stuck handler has succeeded, so the job is finished")
+            self._leases.ack_late(attempt.lease)
+        else:
+            _log(logging.WARNING, attempt.job, "the stuck handler has ended with %r", reason_of(describe(error), error))
 
     def _lost(self, attempt: _Attempt) -> None:
-        log.warning("%s: the lease is lost, so the job is cancelled", _about(attempt.job))
+        _log(logging.WARNING, attempt.job, "the lease is lost, so the job is cancelled")
         if attempt in self._waiting:
             self._waiting.remove(attempt)
         else:  # The deadline stays, because many plain handlers never look at job.cancelled.
@@ -145,24 +171,42 @@ class Attempts:
 
     def _abandon(self, attempt: _Attempt) -> None:
         self._stuck[attempt.job.id] = self._running.pop(attempt.job.id)
-        log.error("%s: the handler ignores cancellation, and is left running", _about(attempt.job))
+        _log(logging.ERROR, attempt.job, "the handler ignores cancellation, and is left running")
         self._settle(attempt, Cancelled("the handler still runs"))
         if len(self._stuck) >= self._config.max_stuck:
             self._fail(StuckError(f"{len(self._stuck)} handlers ignore cancellation: restart the process"))
 
-    def _settle(self, attempt: _Attempt, error: BaseException | None) -> None:
-        interrupted = attempt.cancelled and not attempt.timeout_text
-        outcome = outcome_of(error, interrupted=interrupted, prefix=attempt.timeout_text)
+    def _postpone(self, attempt: _Attempt, outcome: Outcome) -> None:
+        self._warn("no handler can start the job, so it is given back: %r", outcome.reason, job=attempt.job.id)
         self._leases.settle(attempt.lease, outcome)
-        if error and outcome.failure:
-            # With exc_info, the log would have the exception's text at any length, and with its control characters.
-            frames = [] if isinstance(error, SIGNALS) else traceback.format_tb(error.__traceback__, -20)
-            log.warning("%s has failed: %r%s", _about(attempt.job), outcome.failure, "".join(["\n", *frames]).rstrip())
+
+    def _settle(self, attempt: _Attempt, error: BaseException | None) -> None:
+        """An ordinary exception uses no attempt after a stop or a lost lease, unless the time limit came first."""
+        job, lease = attempt.job, attempt.lease
+        if error is None:
+            self._leases.settle(lease, ACK)
+            return
+        if outcome := requested_outcome(error):
+            self._leases.settle(lease, outcome)
+        elif attempt.timeout_text:
+            self._leases.settle(lease, outcome := nack(error, attempt.timeout_text))
+        elif attempt.cancelled or self._stopping:
+            self._leases.settle(lease, outcome := GIVE_BACK)
+            if not isinstance(error, Cancelled | asyncio.CancelledError):
+                _log(logging.WARNING, job, "interrupted, so no attempt is used: %r", reason_of(describe(error), error))
+        else:
+            self._leases.settle_unless_stopped(lease, outcome := nack(error, ""))
+        if outcome.detail:
+            log_failure(_about(job), job.id, outcome.reason, outcome.detail, error)
 
 
-def _same(one: Job, other: Job) -> bool:
+def _identity(job: Job) -> tuple[str, datetime]:
     """A queue that was deleted and created again repeats its ids."""
-    return (one.id, one.published_at) == (other.id, other.published_at)
+    return job.id, job.published_at
+
+
+def _log(level: int, job: Job, template: str, *args: object) -> None:
+    log.log(level, "%s: " + template, _about(job), *args, extra={"job": job.id})
 
 
 def _about(job: Job) -> str:

@@ -9,12 +9,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _check
+from . import _check, _wire
 from ._connections import Connections
 from ._errors import Error
 from ._message import Message, MessageOptions
 from ._publish import BatchError, Published, Publisher
 from ._settings import Path, open_tls, parse_addresses, setting
+from ._status import JobStatus, check_id, read_status
 from ._throttle import Throttle
 from ._token import Token
 from ._transport import Transport
@@ -92,6 +93,14 @@ class Client:
             raise BatchError(results)
         return confirmed
 
+    def get_job(self, id: str) -> JobStatus:
+        """Return the state and the failed attempts of the job with this id or idempotency key.
+
+        Raises Error with the code "UNKNOWN_MESSAGE" if the queue has never had the job.
+        """
+        request = _wire.GetJobRequest(id=check_id(id))
+        return read_status(self._transport.call("JobService/GetJob", request, self._timeout, idempotent=True))
+
     def call(
         self, service: str, method: str, request: Mapping[str, object] | None = None, *, idempotent: bool = False
     ) -> dict[str, Any]:
@@ -119,6 +128,10 @@ class Client:
         """Like publish, without blocking the event loop. A cancelled call may still store the messages."""
         snapshot = messages if isinstance(messages, _One) else _as_list(messages)
         return await self._in_thread(lambda: self.publish(queue, snapshot))
+
+    async def get_job_async(self, id: str) -> JobStatus:
+        """Like get_job, without blocking the event loop."""
+        return await self._in_thread(lambda: self.get_job(id))
 
     async def call_async(
         self, service: str, method: str, request: Mapping[str, object] | None = None, *, idempotent: bool = False

@@ -6,6 +6,7 @@ import time
 
 from . import _wire
 from ._attempts import STUCK_AFTER, Attempts, Config
+from ._errors import StuckError
 from ._executor import Executor
 from ._group import Group
 from ._job import read_job
@@ -29,7 +30,7 @@ class Coordinator:
         self._calls = Pool(inbox, "tierq-call")
         self._executor = Executor(inbox, loop)
         self._leases = Leases(group, self._calls)
-        self._attempts = Attempts(config, self._leases, self._executor, self.stop)
+        self._attempts = Attempts(config, self._leases, self._executor, group.warn, self.stop)
         self._receiver = Receiver(group, self._calls, self._deliver, self.stop)
         self._tick_at = 0.0
         self._stopped_at = math.inf
@@ -51,6 +52,7 @@ class Coordinator:
         if self._stopped_at == math.inf:
             self._stopped_at, self._error = time.monotonic(), error
             self._attempts.stop()
+            self._leases.stop()
 
     def _work(self) -> None:
         try:
@@ -62,14 +64,20 @@ class Coordinator:
 
     def _drain(self) -> None:
         waited = 0.0
-        while self._attempts or self._leases.unsettled or (self._receiver.open_calls and waited < _LAST_RECEIVE):
+        while self._attempts or self._leases.unsettled or self._expects_more(waited):
             if waited >= self._config.drain + STUCK_AFTER + _LAST_SETTLES:
                 break
             if waited >= self._config.drain:
                 self._attempts.cancel_all()
             waited = self._step(_TICK) - self._stopped_at
         if left := len(self._attempts) + len(self._leases.unsettled):
-            self._group.warn("stopping with %d unsettled jobs, which will each use an attempt", left)
+            self._group.warn("stopping with %d unsettled jobs, which may run again", left)
+
+    def _expects_more(self, waited: float) -> bool:
+        """A receive may still bring jobs, and a stuck handler may still succeed, unless such handlers are the error."""
+        if self._receiver.open_calls and waited < _LAST_RECEIVE:
+            return True
+        return self._attempts.has_stuck and waited < self._config.drain and not isinstance(self._error, StuckError)
 
     def _step(self, timeout: float) -> float:
         self._inbox.process(timeout)

@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
-from ._job import Job, Reject, Release
+from ._job import Job, Reject
 from ._threads import Inbox, Pool
 
 Handler = Callable[[Job], object]
@@ -75,7 +75,7 @@ class Executor:
 
         def end(task: asyncio.Task[BaseException | None]) -> None:
             del self._tasks[job]
-            self._inbox.post(partial(done, Release() if task.cancelled() else task.result()))
+            self._inbox.post(partial(done, asyncio.CancelledError() if task.cancelled() else task.result()))
 
         if self._loop is None:
             self._loop, self._closed = asyncio.new_event_loop(), asyncio.Event()

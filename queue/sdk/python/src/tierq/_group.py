@@ -1,7 +1,6 @@
 """The calls of one consumer. Each method blocks for one try, and returns an Error instead of raising it."""
 
 import os
-import socket
 from contextlib import suppress
 
 from . import _wire
@@ -9,7 +8,7 @@ from ._check import milliseconds
 from ._connections import Connections
 from ._errors import Error, refusal
 from ._log import Warnings
-from ._outcome import Outcome
+from ._outcome import Outcome, worker_name
 from ._transport import Transport
 
 POLL = 2
@@ -25,7 +24,7 @@ class Group:
         self.warn = Warnings(f"queue {queue}, group {name}")
         self.key_order: bool | None = None  # known before the first message
         self._name = name
-        self._consumer = consumer or f"{socket.gethostname()[:60]}-{os.getpid()}-{os.urandom(3).hex()}"
+        self._consumer = consumer or f"{worker_name()}-{os.urandom(3).hex()}"
         self._lease = lease
 
     def receive(self, host: Connections, count: int) -> _wire.ReceiveResponse | Error:
@@ -47,7 +46,7 @@ class Group:
         return response
 
     def settle(self, outcome: Outcome, receipts: list[str], lease: float) -> Results:
-        common = _wire.AckRequest(queue=self.queue, group=self._name, receipts=receipts, forward=True, acrossHomes=True)
+        common = _wire.Receipts(queue=self.queue, group=self._name, receipts=receipts, forward=True, acrossHomes=True)
         timeout = min(max(lease / 5, 1), 5)  # leaves time for another host before the lease ends
         try:
             response: _wire.SettleResponse = self.transport.send_batch(

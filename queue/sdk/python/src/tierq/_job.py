@@ -18,6 +18,7 @@ class Job:
     Attributes:
         payload: The decoded JSON.
         id: QUEUE/PARTITION/ADDRESS, which is the same in each attempt.
+        idempotency_key: Stays the same through dead-letter queues, redrives and moves, and no other job ever has it.
         attempt: Counts from 1.
         key: The key, or "". Keys and header values are decoded as UTF-8 with "surrogateescape".
         last_failure: Why the previous attempt failed, or "".
@@ -27,6 +28,7 @@ class Job:
     payload: Any = field(default=None, repr=False)
     _: KW_ONLY
     id: str = ""
+    idempotency_key: str = field(default="", repr=False)
     kind: str = ""
     attempt: int = 1
     priority: int = 0
@@ -43,22 +45,34 @@ class Job:
 
 
 def read_job(queue: str, message: _wire.Message) -> Job:
-    """Return the job without its payload. As in Go, the first header of a name counts."""
-    headers = {header["name"]: _text(header.get("value", "")) for header in reversed(message.get("headers", []))}
+    """Return the job without its payload."""
+    headers = read_headers(message.get("headers", []))
+    job_id = f"{queue}/{message.get('partition', 0)}/{message.get('address', 0)}"
+    published = message.get("publishedUnixMs", "0")
     return Job(
-        id=f"{queue}/{message.get('partition', 0)}/{message.get('address', 0)}",
+        id=job_id,
+        idempotency_key=message.get("idempotencyKey") or f"{job_id}@{published}",
         kind=headers.get("kind", ""),
         attempt=message.get("attempt", 1),
         priority=message.get("priority", 0),
-        key=_text(message.get("key", "")),
+        key=read_text(message.get("key", "")),
         headers=headers,
         last_failure=message.get("lastFailure", ""),
-        published_at=datetime.fromtimestamp(int(message.get("publishedUnixMs", 0)) / 1000, timezone.utc),
+        published_at=read_time(published),
     )
 
 
-def _text(encoded: str) -> str:
+def read_headers(headers: list[_wire.Header]) -> dict[str, str]:
+    """As in Go, the first header of a name counts."""
+    return {header["name"]: read_text(header.get("value", "")) for header in reversed(headers)}
+
+
+def read_text(encoded: str) -> str:
     return b64decode(encoded).decode(errors="surrogateescape")
+
+
+def read_time(unix_ms: str) -> datetime:
+    return datetime.fromtimestamp(int(unix_ms) / 1000, timezone.utc)
 
 
 def _delay(seconds: _check.Duration, most: float) -> float:

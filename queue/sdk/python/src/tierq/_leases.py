@@ -1,6 +1,7 @@
 """Extends each lease from its delivery until its settle is confirmed. Only the coordinator calls this module."""
 
 import time
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -8,7 +9,7 @@ from functools import partial
 from . import _wire
 from ._errors import Error
 from ._group import Group, Results, is_final, is_too_long, lease_of
-from ._outcome import ACK, Outcome
+from ._outcome import ACK, GIVE_BACK, Outcome
 from ._threads import Pool
 from ._transport import backoff
 
@@ -17,10 +18,13 @@ _MAX_SETTLE_CALLS = 8
 _SETTLE_PATIENCE = 300
 # An older settle no longer slows the worker down, so that a partition that is down does not stop the others.
 _RECENT = 10
+# A signal to the process group also ends a handler's child processes, so the handler can fail just before the stop.
+_STOP_LAG = 0.25
 
 
 @dataclass(eq=False, slots=True)
 class Lease:
+    job: str
     receipt: str
     length: float
     extend_at: float
@@ -37,11 +41,12 @@ class Leases:
         self._held: set[Lease] = set()
         self._extending = False
         self._settling: set[Outcome] = set()  # Each has one call under way.
+        self._failed: deque[tuple[float, Lease, Outcome]] = deque()  # These nacks wait for _STOP_LAG, without a place.
         self.unsettled: dict[Lease, Outcome] = {}
 
-    def add(self, message: _wire.Message) -> Lease:
+    def add(self, job: str, message: _wire.Message) -> Lease:
         length = lease_of(message)
-        lease = Lease(message["receipt"], length, time.monotonic() + length / 3)
+        lease = Lease(job, message["receipt"], length, time.monotonic() + length / 3)
         self._held.add(lease)
         return lease
 
@@ -57,12 +62,29 @@ class Leases:
         else:
             self.forget(lease)
 
+    def ack_late(self, lease: Lease) -> None:
+        """Ack a lease that has been settled. The ack gets its own Lease, because that settle may still be under way."""
+        self.forget(lease)
+        self.settle(Lease(lease.job, lease.receipt, lease.length, lease.extend_at), ACK)
+
+    def settle_unless_stopped(self, lease: Lease, outcome: Outcome) -> None:
+        lease.on_lost = None
+        self._failed.append((time.monotonic() + _STOP_LAG, lease, outcome))
+
+    def stop(self) -> None:
+        while self._failed:
+            _, lease, _ = self._failed.popleft()
+            self._group.warn("the failure came just before the stop, and uses no attempt", job=lease.job)
+            self.settle(lease, GIVE_BACK)
+
     def places_taken(self, now: float, free_acks: int) -> int:
         """Count the settles that keep their job's place. A hold must reach the host before the next receive does."""
         recent = [outcome for lease, outcome in self.unsettled.items() if now - lease.ended_at < _RECENT]
         return len(recent) - min(recent.count(ACK), free_acks)
 
     def send_settles(self, now: float) -> None:
+        while self._failed and self._failed[0][0] <= now:
+            self.settle(*self._failed.popleft()[1:])
         batches: dict[Outcome, list[Lease]] = {}
         for lease, outcome in self.unsettled.items():
             if lease.settle_at <= now and outcome not in self._settling:
@@ -83,7 +105,7 @@ class Leases:
                     self._group.warn("the host has adjusted a %s: %s", outcome.method, warning)
                 self.forget(lease)
             elif is_final(result) or now - lease.ended_at > _SETTLE_PATIENCE:
-                self._group.warn("%s has failed, so a job may run again: %s", outcome.method, result)
+                self._group.warn("%s has failed, so the job may run again: %s", outcome.method, result, job=lease.job)
                 self.forget(lease)
             else:
                 lease.failures += 1
@@ -110,7 +132,7 @@ class Leases:
                 lease.extend_at = sent_at + granted / 3
             elif is_too_long(result):
                 lease.extend_at = sent_at + lease.length / 3
-                self._group.warn("a lease cannot be extended, and will run out: %s", result)
+                self._group.warn("a lease cannot be extended, and will run out: %s", result, job=lease.job)
             elif is_final(result):
                 self._held.discard(lease)
                 if lease.on_lost:

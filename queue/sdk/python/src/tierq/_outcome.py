@@ -1,13 +1,17 @@
 """The settle that follows from a handler's result."""
 
-import sys
+import os
+import socket
 from typing import NamedTuple
 
 from . import _wire
 from ._check import milliseconds
+from ._failure import describe, detail_of, members, reason_of
 from ._job import Hold, Reject, Release, Retry
 
-SIGNALS = (Hold, Reject, Release, Retry)
+_SIGNALS = (Hold, Reject, Release, Retry)
+# A job that no handler can start uses no attempt, so without a delay it would keep the worker and the host busy.
+_LEAST_DELAY = 0.1
 
 
 class Outcome(NamedTuple):
@@ -15,53 +19,57 @@ class Outcome(NamedTuple):
 
     method: str
     fields: tuple[tuple[str, object], ...] = ()
-    failure: str = ""  # the reason of a nack or reject
+    reason: str = ""
+    detail: str = ""  # of a nack or reject
 
 
-ACK = Outcome("Ack")
+ACK = Outcome("Ack", tuple(_wire.AckRequest(late=True).items()))
 RELEASE = Outcome("Release")
+# For a job that has not started, or that a stop has interrupted. The group's rate limit gets its token back.
+GIVE_BACK = Outcome("Release", tuple(_wire.ReleaseRequest(unsent=True).items()))
 
 
-def nack(reason: str, delay: float | None = None) -> Outcome:
-    request = _wire.NackRequest(reason=_shorten(reason))
+def worker_name() -> str:
+    return f"{socket.gethostname()[:60]}-{os.getpid()}"
+
+
+def unhandled(why: str, delay: float, give_up_after: float) -> Outcome:
+    """Release a job that no handler can start. It becomes a dead letter if that lasts for give_up_after."""
+    request = _wire.ReleaseRequest(reason=reason_of(why), unsent=True, worker=worker_name())
+    request.update({"delayMs": milliseconds(max(delay, _LEAST_DELAY)), "giveUpAfterMs": milliseconds(give_up_after)})
+    return Outcome("Release", tuple(request.items()), request["reason"])
+
+
+def requested_outcome(error: BaseException) -> Outcome | None:
+    """Return the outcome that a handler has chosen, or None for an ordinary exception."""
+    signal = _unwrap(error)
+    if isinstance(signal, Hold):
+        hold = signal.scope if signal.seconds and signal.scope != "message" else ""
+        return Outcome("Release", tuple(_wire.ReleaseRequest(delayMs=milliseconds(signal.seconds), hold=hold).items()))
+    if isinstance(signal, Reject):
+        return _failure("Reject", _given_reason(signal, "rejected by the handler"), error)
+    if isinstance(signal, Retry):
+        return _failure("Nack", _given_reason(signal, "the handler asked for a retry"), error, signal.seconds)
+    return RELEASE if isinstance(signal, Release) else None
+
+
+def nack(error: BaseException, prefix: str) -> Outcome:
+    inner = _unwrap(error)
+    return _failure("Nack", reason_of(prefix + describe(inner), inner), error)
+
+
+def _failure(method: str, reason: str, error: BaseException, delay: float | None = None) -> Outcome:
+    request = _wire.NackRequest(reason=reason, detail=detail_of(error), worker=worker_name())
     if delay is not None:
         request["delayMs"] = milliseconds(delay)
-    return Outcome("Nack", tuple(request.items()), request["reason"])
+    return Outcome(method, tuple(request.items()), reason, request["detail"])
 
 
-def outcome_of(error: BaseException | None, *, interrupted: bool, prefix: str) -> Outcome:
-    """A job that was interrupted by a stop or a lost lease is not at fault for an ordinary exception."""
-    if error is None:
-        return ACK
-    error = _unwrap(error)
-    if isinstance(error, Hold):
-        hold = error.scope if error.seconds and error.scope != "message" else ""
-        return Outcome("Release", tuple(_wire.ReleaseRequest(delayMs=milliseconds(error.seconds), hold=hold).items()))
-    if isinstance(error, Reject):
-        reason = _shorten(error.reason or "rejected by the handler")
-        return Outcome("Reject", tuple(_wire.RejectRequest(reason=reason).items()), reason)
-    if isinstance(error, Retry):
-        cause = _describe(error.__cause__) if error.__cause__ else "the handler asked for a retry"
-        return nack(error.reason or cause, error.seconds)
-    if isinstance(error, Release) or interrupted:
-        return RELEASE
-    return nack(prefix + _describe(error))
+def _given_reason(signal: Reject | Retry, default: str) -> str:
+    cause = signal.__cause__
+    return reason_of(signal.reason or (default if cause is None else describe(cause)), cause)
 
 
 def _unwrap(error: BaseException) -> BaseException:
     """Look into the exception of an asyncio.TaskGroup. A real failure wins over a Hold or the like."""
-    if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # noqa: F821
-        return min(map(_unwrap, error.exceptions), key=lambda inner: isinstance(inner, SIGNALS))
-    return error
-
-
-def _describe(error: BaseException) -> str:
-    try:
-        return f"{type(error).__name__}: {error}".removesuffix(": ")
-    except Exception:
-        return type(error).__name__
-
-
-def _shorten(reason: str) -> str:
-    """A host keeps 255 bytes, and an older host refuses more."""
-    return reason[:255].encode(errors="replace")[:255].decode(errors="ignore")
+    return min(map(_unwrap, members(error)), key=lambda inner: isinstance(inner, _SIGNALS), default=error)

@@ -78,6 +78,7 @@ class Message(TypedDict, total=False):
     leaseMs: str
     lastFailure: str
     maxInFlightPerKey: int
+    idempotencyKey: str
 
 
 class ReceiveResponse(TypedDict, total=False):
@@ -85,7 +86,8 @@ class ReceiveResponse(TypedDict, total=False):
     warning: str
 
 
-class AckRequest(TypedDict, total=False):
+# The fields that all calls about receipts share.
+class Receipts(TypedDict, total=False):
     queue: str
     group: str
     receipts: list[str]
@@ -93,22 +95,31 @@ class AckRequest(TypedDict, total=False):
     acrossHomes: bool
 
 
-class NackRequest(AckRequest, total=False):
-    delayMs: int
+class AckRequest(Receipts, total=False):
+    late: bool
+
+
+class RejectRequest(Receipts, total=False):
     reason: str
+    detail: str
+    worker: str
 
 
-class ReleaseRequest(AckRequest, total=False):
+class NackRequest(RejectRequest, total=False):
+    delayMs: int
+
+
+class ReleaseRequest(Receipts, total=False):
     delayMs: int
     hold: str
     leaving: str
-
-
-class RejectRequest(AckRequest, total=False):
+    unsent: bool
     reason: str
+    giveUpAfterMs: int
+    worker: str
 
 
-class ExtendRequest(AckRequest, total=False):
+class ExtendRequest(Receipts, total=False):
     leaseMs: int
 
 
@@ -119,3 +130,61 @@ class SettleResult(Status, total=False):
 
 class SettleResponse(TypedDict):
     results: list[SettleResult]
+
+
+class GetJobRequest(TypedDict):
+    id: str
+
+
+class BrowsedMessage(TypedDict, total=False):
+    body: str
+    headers: list[Header]
+    key: str
+    priority: int
+    publishedUnixMs: str
+    visibleUnixMs: str
+    expiresUnixMs: str
+
+
+class JobInGroup(TypedDict, total=False):
+    group: str
+    state: str
+    attempts: int
+    reason: str
+    notBeforeUnixMs: str
+    consumer: str
+    movedTo: str
+    suspect: bool
+    unhandledSinceUnixMs: str
+
+
+class Attempt(TypedDict, total=False):
+    attempt: int
+    outcome: str
+    startedUnixMs: str
+    durationMs: str
+    consumer: str
+    reason: str
+    detail: str
+    queue: str
+    group: str
+
+
+class Job(TypedDict, total=False):
+    id: str
+    queue: str
+    partition: int
+    address: str
+    state: str
+    idempotencyKey: str
+    message: BrowsedMessage
+    groups: list[JobInGroup]
+    history: list[Attempt]
+    historyOmitted: int
+    movedTo: list[str]
+    movesForgotten: bool
+
+
+class GetJobResponse(TypedDict, total=False):
+    job: Job
+    current: list[Job]

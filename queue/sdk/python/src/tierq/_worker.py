@@ -7,6 +7,7 @@ import math
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
@@ -21,6 +22,8 @@ from ._group import Group
 from ._threads import Inbox
 
 _H = TypeVar("_H", bound=Handler)
+# One stop can arrive twice: from a supervisor that signals all processes, and from a parent such as uv.
+_SAME_SIGNAL = 1
 
 
 class Worker:
@@ -36,7 +39,8 @@ class Worker:
         lease: Overrides the group's lease; 1 s to 12 h.
         consumer: The name that the hosts see; by default the machine's name, the process id and a random part.
         max_stuck: The number of stuck handlers that stops the worker; by default twice the concurrency, at least 10.
-        unknown_kind_delay: When a job without a handler comes again. Each such delivery uses an attempt.
+        unknown_kind_delay: When a job without a handler comes again. Such a delivery uses no attempt.
+        unknown_kind_timeout: How long a job may find no handler before it becomes a dead letter.
     """
 
     def __init__(
@@ -51,7 +55,8 @@ class Worker:
         lease: _check.Duration | None = None,
         consumer: str | None = None,
         max_stuck: int | None = None,
-        unknown_kind_delay: _check.Duration = 60,
+        unknown_kind_delay: _check.Duration = 5,
+        unknown_kind_timeout: _check.Duration = _check.DAY,
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError(f"client: use a tierq.Client, not {type(client).__name__}")
@@ -70,6 +75,7 @@ class Worker:
             drain=_check.seconds("drain", drain),
             max_stuck=_check.integer("max_stuck", max_stuck, 1, 10_000),
             unknown_kind_delay=_check.seconds("unknown_kind_delay", unknown_kind_delay),
+            unknown_kind_timeout=_check.seconds("unknown_kind_timeout", unknown_kind_timeout, 0.001, 365 * _check.DAY),
         )
         self._inbox = Inbox()
         self._coordinator: Coordinator | None = None
@@ -95,9 +101,9 @@ class Worker:
     def run(self, *, signals: bool = True) -> None:
         """Run jobs until stop() is called, and then drain. Async handlers share a loop in another thread.
 
-        In the main thread, SIGINT and SIGTERM call stop() unless `signals` is False; a second signal ends the process.
-        The worker waits for hosts that are down. It raises Error for an unknown queue or group or a token that stays
-        refused, and StuckError if handlers ignore cancellation.
+        In the main thread, SIGINT and SIGTERM call stop() unless `signals` is False. Another signal, more than 1 s
+        later, ends the process. The worker waits for hosts that are down. It raises Error for an unknown queue or group
+        or a token that stays refused, and StuckError if handlers ignore cancellation.
         """
         if _in_event_loop():
             raise RuntimeError("run() would block this event loop: use `await worker.run_async()`")
@@ -174,18 +180,23 @@ def _in_event_loop() -> bool:
 def _on_signal(stop: Callable[[], None], enabled: bool) -> Iterator[None]:
     numbers = (signal.SIGINT, signal.SIGTERM) if enabled else ()
     pid = os.getpid()
+    same_until = math.inf
 
     def handle(received: int, _: object) -> None:
-        for number in numbers:
-            signal.signal(number, signal.SIG_DFL)
-        if os.getpid() == pid:
-            stop()
-        else:  # A handler has forked this process, which must not ignore Process.terminate().
+        nonlocal same_until
+        # A process that a handler has forked must not ignore Process.terminate().
+        if os.getpid() != pid or time.monotonic() > same_until:
+            signal.signal(received, signal.SIG_DFL)
             signal.raise_signal(received)
+        elif same_until == math.inf:
+            same_until = time.monotonic() + _SAME_SIGNAL
+            stop()
 
     previous = {number: signal.signal(number, handle) for number in numbers}
     try:
         yield
     finally:
+        if same_until < math.inf:  # After a quick drain, the signal's copy may still be on its way.
+            time.sleep(max(same_until - time.monotonic(), 0))
         for number, handler in previous.items():
             signal.signal(number, handler or signal.SIG_DFL)

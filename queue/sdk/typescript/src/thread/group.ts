@@ -2,7 +2,7 @@ import { expected, isTransient, refusal, TierQError } from "../errors.js";
 import type { FromThread } from "../link.js";
 import { now } from "../time.js";
 import type { Transport } from "../transport.js";
-import type { AckRequest, ReleaseRequest, Settle, SettleResponse, SettleResult } from "../wire.js";
+import type { Receipts, ReleaseRequest, Settle, SettleResponse, SettleResult } from "../wire.js";
 import type { LogFields, Subscription } from "../work-options.js";
 
 const WARNING_GAP_MS = 10_000;
@@ -31,8 +31,9 @@ export class Group {
 
   /** Makes one try, short enough to leave time for another host within the lease. Each receipt gets a result. */
   async settle({ method, ...fields }: Settle, receipts: string[]): Promise<(SettleResult | TierQError)[]> {
-    const { queue, group } = this.subscription;
-    const request: AckRequest = { queue, group, receipts, forward: true, acrossHomes: true, ...fields };
+    const { queue, group, worker } = this.subscription;
+    const signed = "reason" in fields ? { ...fields, worker } : fields;
+    const request: Receipts = { queue, group, receipts, forward: true, acrossHomes: true, ...signed };
     const limitMs = Math.min(Math.max(this.leaseMs / 5, 1000), 5000);
     const options = { addr: this.transport.hosts.current, limitMs, results: receipts.length };
     try {

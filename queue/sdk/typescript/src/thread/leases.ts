@@ -1,6 +1,6 @@
 import { TierQError } from "../errors.js";
-import { type Delivery, type Slots, STUCK_AFTER_MS } from "../link.js";
-import { RELEASE } from "../outcomes.js";
+import { type Delivery, type Receipt, type Slots, STUCK_AFTER_MS } from "../link.js";
+import { GIVE_BACK } from "../outcomes.js";
 import { Condition, now } from "../time.js";
 import { MAX_RECEIPTS, type Message, type Settle } from "../wire.js";
 import { type Group, shouldRepeat } from "./group.js";
@@ -10,6 +10,8 @@ const MIN_EXTEND_GAP_MS = 50;
 const EXTEND_RETRY_MS = 200;
 /** Older settles do not hold back receives, because one partition that is down must not stop the others. */
 const RECENT_SETTLE_MS = 10_000;
+/** A signal to the process group also ends a handler's child processes, so the handler can fail just before the stop. */
+const STOP_LAG_MS = 250;
 
 interface Lease {
   job: string;
@@ -33,6 +35,9 @@ export class Leases {
   readonly #free: number[];
   readonly #bySlot = new Map<number, Lease>();
   readonly #byIdentity = new Map<string, Lease>();
+  /** Jobs whose nack waits for STOP_LAG_MS. They have no slot, so failing jobs do not slow the worker down. */
+  readonly #failed = new Map<Lease, NodeJS.Timeout>();
+  #stopping = false;
   #extendAt = Infinity;
   #extendTimer: NodeJS.Timeout | undefined;
 
@@ -64,7 +69,7 @@ export class Leases {
       this.#group.leaseMs = Number(message.leaseMs ?? this.#group.leaseMs);
       if (this.adopt(message)) continue;
       const slot = this.#free.pop();
-      if (slot === undefined) this.giveBack(message);
+      if (slot === undefined) this.settleUnheld(message, GIVE_BACK);
       else deliveries.push(this.#hold(slot, message));
     }
     if (deliveries.length > 0) this.#group.post({ type: "jobs", deliveries });
@@ -83,14 +88,25 @@ export class Leases {
     return false;
   }
 
-  /** Releases a message that the worker has not seen. */
-  giveBack(message: Message): void {
+  /** Settles a message that has no slot. */
+  settleUnheld(message: Receipt, settle: Settle): void {
     const lease = { job: this.#jobOf(message), receipt: message.receipt };
-    this.#settler.add({ lease, settle: RELEASE, onEnded: () => this.changed.notify() });
+    this.#settler.add({ lease, settle, onEnded: () => this.changed.notify() });
+  }
+
+  stop(): void {
+    this.#stopping = true;
+    for (const [lease, timer] of this.#failed) {
+      clearTimeout(timer);
+      this.#group.warn("a job has failed just before the stop, and uses no attempt", { job: lease.job });
+      this.#settle(lease, GIVE_BACK);
+    }
+    this.#failed.clear();
+    this.changed.notify();
   }
 
   /** Takes a job's result. An ack frees the slot at once. A hold must be in force before the slot is filled again. */
-  done(slot: number, settle: Settle): void {
+  done(slot: number, settle: Settle, unlessStopped: boolean): void {
     const lease = this.#bySlot.get(slot) as Lease;
     const free = () => {
       this.#free.push(slot);
@@ -102,13 +118,28 @@ export class Leases {
     } else if (settle.method === "Ack") {
       this.#settle(lease, settle);
       free();
+    } else if (unlessStopped && !this.#stopping) {
+      this.#settleUnlessStopped(lease, settle);
+      free();
     } else {
-      this.#settle(lease, settle, free);
+      if (settle.method === "Release" && settle.reason) {
+        this.#group.warn("no handler can start a job, so it is given back", { job: lease.job, error: settle.reason });
+      }
+      this.#settle(lease, unlessStopped ? GIVE_BACK : settle, free);
       this.changed.notify();
     }
   }
 
-  #jobOf(message: Message): string {
+  #settleUnlessStopped(lease: Lease, settle: Settle): void {
+    const send = () => {
+      this.#failed.delete(lease);
+      this.#settle(lease, settle);
+    };
+    lease.state = "returning";
+    this.#failed.set(lease, setTimeout(send, STOP_LAG_MS));
+  }
+
+  #jobOf(message: Receipt): string {
     return `${this.#group.subscription.queue}/${message.partition ?? 0}/${message.address}`;
   }
 
@@ -133,7 +164,7 @@ export class Leases {
   #lose(lease: Lease, error: string): void {
     if (lease.state === "returning") return;
     lease.state = "dropped";
-    this.#slots.withdraw(lease.slot);
+    this.#slots.revoke(lease.slot);
     this.#group.post({ type: "lost", slot: lease.slot });
     this.#group.post({ type: "warning", message: "a job has lost its lease", fields: { job: lease.job, error } });
   }
@@ -160,7 +191,7 @@ export class Leases {
       lease.state = "dropped";
     } else if (now() - lease.receivedAt > this.#group.leaseMs && this.#slots.withdraw(lease.slot)) {
       this.#group.warn("a job could not start within a lease, and is given back", { job: lease.job });
-      this.#settle(lease, RELEASE);
+      this.#settle(lease, GIVE_BACK);
     }
   }
 

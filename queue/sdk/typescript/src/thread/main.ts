@@ -2,6 +2,7 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { Hosts } from "../hosts.js";
 import { type FromThread, Slots, type ThreadData, type ToThread } from "../link.js";
+import { ACK } from "../outcomes.js";
 import { Tokens } from "../token.js";
 import { Transport } from "../transport.js";
 import { Group } from "./group.js";
@@ -30,7 +31,11 @@ const receiver = new Receiver(group, leases);
 port.on("message", (message: ToThread) => {
   switch (message.type) {
     case "done":
-      return leases.done(message.slot, message.settle);
+      return leases.done(message.slot, message.settle, message.unlessStopped);
+    case "succeeded":
+      return leases.settleUnheld(message.message, ACK);
+    case "drained":
+      return receiver.drained();
     case "token":
       return tokenRequest?.resolve(message.token);
     case "tokenFailed":

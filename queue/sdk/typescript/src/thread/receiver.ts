@@ -1,4 +1,5 @@
 import { expected, unavailable } from "../errors.js";
+import { GIVE_BACK } from "../outcomes.js";
 import { Retries } from "../retries.js";
 import { now } from "../time.js";
 import { MAX_RECEIPTS, type Message, type ReceiveRequest, type ReceiveResponse } from "../wire.js";
@@ -21,6 +22,7 @@ export class Receiver {
   readonly #leases: Leases;
   readonly #stop = new AbortController();
   #drainEnd = Infinity;
+  #drained = false;
   #warned = false;
 
   constructor(group: Group, leases: Leases) {
@@ -31,6 +33,11 @@ export class Receiver {
   stop(): void {
     this.#drainEnd = Math.min(this.#drainEnd, now() + this.#group.subscription.drainMs);
     this.#stop.abort();
+    this.#leases.stop();
+  }
+
+  drained(): void {
+    this.#drained = true;
     this.#leases.changed.notify();
   }
 
@@ -43,7 +50,7 @@ export class Receiver {
       this.stop();
     }
     const leases = this.#leases;
-    await leases.changed.until(() => leases.running === 0);
+    await leases.changed.until(() => this.#drained && leases.running === 0);
     if (await leases.changed.until(() => leases.unsettled === 0, Math.max(this.#drainEnd - now(), LAST_SETTLES_MS))) {
       await this.#group.leave();
     } else {
@@ -115,6 +122,6 @@ export class Receiver {
   }
 
   #giveBack(messages: Message[]): void {
-    for (const message of messages) this.#leases.giveBack(message);
+    for (const message of messages) this.#leases.settleUnheld(message, GIVE_BACK);
   }
 }

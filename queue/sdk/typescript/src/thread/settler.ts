@@ -1,11 +1,14 @@
 import { setImmediate } from "node:timers/promises";
 import { TierQError } from "../errors.js";
 import { retryPauseMs } from "../retries.js";
+import { Semaphore } from "../semaphore.js";
 import { now, pause } from "../time.js";
 import { MAX_RECEIPTS, type Settle } from "../wire.js";
 import { type Group, shouldRepeat } from "./group.js";
 
 const GIVE_UP_MS = 15 * 60_000;
+/** A call has one error's text, so each of many different failures needs its own call and connection. */
+const MAX_FAILURE_CALLS = 32;
 
 export interface Pending {
   /** The receipt changes if the message is delivered again in the meantime. */
@@ -28,6 +31,7 @@ export class Settler {
   readonly #group: Group;
   readonly #open = new Set<Entry>();
   readonly #queues = new Map<string, Entry[]>();
+  readonly #failureCalls = new Semaphore(MAX_FAILURE_CALLS);
 
   constructor(group: Group) {
     this.#group = group;
@@ -65,7 +69,10 @@ export class Settler {
     this.#queues.set(name, queue);
     for (let first = queue[0]; first; first = queue[0]) {
       await (first.tries > 0 ? pause(retryPauseMs(first.tries, first.refusal)) : setImmediate());
+      const turns = "detail" in first.settle ? this.#failureCalls : undefined;
+      await turns?.acquire(Infinity);
       await this.#try(first.settle, queue.splice(0, MAX_RECEIPTS));
+      turns?.release();
     }
     this.#queues.delete(name);
   }
