@@ -107,7 +107,7 @@ export class Runner {
   }
 
   #start(run: Run): unknown {
-    if (this.#succeeded.size > 0 && this.#succeeded.delete(identityOf(run.job))) throw new NotStarted(ACK);
+    if (this.#succeeded.size > 0 && this.#succeeded.has(identityOf(run.job))) throw new NotStarted(ACK);
     if (this.#stopping || run.job.signal.aborted) throw new NotStarted(GIVE_BACK);
     const { handler, timeoutMs } = this.#route(run.job.kind);
     const job = withPayload(run.job);

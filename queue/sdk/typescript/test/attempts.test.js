@@ -187,7 +187,7 @@ test("any thrown value has a reason with its root cause, and a detail", () => {
     [new Error("a\nb", { cause: both }), "a b", /Error 1: RangeError: b.*\nError 2: c$/s],
     [new Error("x", { cause: both }), "x: RangeError: b", /Caused by: AggregateError/],
     [new Error("é".repeat(9999), { cause: "b" }), `${"é".repeat(126)}: b`, /\[\.\.\.\].*Caused by: b$/s],
-    [Object.assign(new Error("x"), { message: "later", token: "SECRET" }), "later", /^later\n/],
+    [Object.assign(new Error("later"), { stack: "at x", token: "SECRET" }), "later", /^later\nat x$/],
     [{ status: 503 }, "{ status: 503 }", /status: 503/],
     [circle, "a", /Caused by: Error: b/],
     [Object.defineProperty(new Error("a"), "cause", { get: assert.fail }), "a", /^Error: a/],

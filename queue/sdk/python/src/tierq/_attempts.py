@@ -126,7 +126,7 @@ class Attempts:
 
     def _start_or_wait(self, attempt: _Attempt) -> None:
         stuck = self._stuck.get(attempt.job.id)
-        if self._succeeded.pop(_identity(attempt.job), None):
+        if _identity(attempt.job) in self._succeeded:
             self._leases.settle(attempt.lease, ACK)
         elif stuck and _identity(stuck.job) == _identity(attempt.job):
             why = "an earlier attempt still runs: its handler ignores cancellation"
