@@ -62,7 +62,7 @@ def test_a_job_does_not_run_again_if_the_host_refuses_its_late_ack(tq, proxy, ga
     queue, started = Queue(tq, maxAttempts=2, backoffBaseMs=1), []
     queue.put(0)
     with running(queue.worker(lambda job: started.append(job) or gate.wait(), proxy.tq, timeout=0.05)):
-        until(lambda: "an earlier attempt still runs" in caplog.text)
+        until(lambda: "an earlier run of the job" in caplog.text)
         gate.set()
         queue.wait(acked=1)
     assert len(started) == 1

@@ -7,8 +7,8 @@ import { Condition, HOUR_MS } from "./time.js";
 import type { Settle } from "./wire.js";
 import type { LogFields, Route, WorkConfig } from "./work-options.js";
 
-/** A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after an hour. */
-const STILL_RUNS = unhandled("an earlier attempt still runs: its handler ignores job.signal", 5000, HOUR_MS);
+/** A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after a day. */
+const STILL_RUNS = unhandled("an earlier run of the job has not ended", 5000, 24 * HOUR_MS);
 /** For this long after the success of a cancelled handler, a delivery of its job is one that has crossed the ack. */
 const CROSSING_MS = 60_000;
 

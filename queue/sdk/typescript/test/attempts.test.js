@@ -69,7 +69,7 @@ describe("an attempt", { concurrency: 6 }, () => {
     });
     const finish = gate();
     const k = t.mock.fn(() => finish.opened);
-    await startWorker(t, new TierQ({ addrs: proxy.addr }), q, { timeoutMs: 10 }, { k }).logs(/an earlier attempt/);
+    await startWorker(t, new TierQ({ addrs: proxy.addr }), q, { timeoutMs: 10 }, { k }).logs(/an earlier run/);
     finish.open();
     await q.reach("acked", 1);
     assert.equal(k.mock.callCount(), 1);

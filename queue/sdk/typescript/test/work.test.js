@@ -233,7 +233,7 @@ describe("a worker", { concurrency: 6 }, () => {
     await q.add("k", 1, { key: "a" });
     const k = t.mock.fn(never);
     const worker = startWorker(t, tq, q, { timeoutMs: 10, maxStuck: 2 }, { k });
-    await worker.logs(/given back.*an earlier attempt still runs/);
+    await worker.logs(/given back.*an earlier run of the job/);
     assert.deepEqual([k.mock.callCount(), await q.count("dead")], [1, 0]);
     await q.add("k", 1, { key: "a" });
     await assert.rejects(worker.ended, { code: "HANDLERS_STUCK", message: /2 are stuck/ });

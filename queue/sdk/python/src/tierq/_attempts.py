@@ -17,6 +17,7 @@ from datetime import datetime
 from functools import partial
 
 from . import _wire
+from ._check import DAY
 from ._errors import StuckError
 from ._executor import Executor, Route
 from ._failure import describe, reason_of
@@ -28,7 +29,7 @@ from ._outcome import ACK, GIVE_BACK, Outcome, nack, requested_outcome, unhandle
 STUCK_AFTER = 1
 # A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after this time.
 _STUCK_DELAY = 5
-_STUCK_TIMEOUT = 3600
+_STUCK_TIMEOUT = DAY
 # For this long after the success of a cancelled handler, a delivery of its job is one that has crossed the ack.
 _CROSSING = 60
 
@@ -129,8 +130,7 @@ class Attempts:
         if _identity(attempt.job) in self._succeeded:
             self._leases.settle(attempt.lease, ACK)
         elif stuck and _identity(stuck.job) == _identity(attempt.job):
-            why = "an earlier attempt still runs: its handler ignores cancellation"
-            self._postpone(attempt, unhandled(why, _STUCK_DELAY, _STUCK_TIMEOUT))
+            self._postpone(attempt, unhandled("an earlier run of the job has not ended", _STUCK_DELAY, _STUCK_TIMEOUT))
         elif stuck or attempt.job.id in self._running or self._handlers[attempt.job.key] >= attempt.key_limit:
             blocked = stuck or sum(one.job.key == attempt.job.key for one in self._stuck.values()) >= attempt.key_limit
             attempt.deadline = min(attempt.deadline, time.monotonic() + self._config.drain) if blocked else math.inf

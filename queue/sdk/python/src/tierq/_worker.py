@@ -55,7 +55,7 @@ class Worker:
         lease: _check.Duration | None = None,
         consumer: str | None = None,
         max_stuck: int | None = None,
-        unknown_kind_delay: _check.Duration = 5,
+        unknown_kind_delay: _check.Duration = 60,
         unknown_kind_timeout: _check.Duration = _check.DAY,
     ) -> None:
         if not isinstance(client, Client):
