@@ -113,9 +113,9 @@ describe("an attempt", { concurrency: 6 }, () => {
     const q = await createQueue(tq, { partitions: 2, config: { maxAttempts: 2, backoffBaseMs: 1 } });
     const { id } = await tq.enqueue(q.name, "charge", { cents: 5 }, { key: "a", priority: 2, ttlMs: 3_600_000 });
     const [proxy, closed] = [await startProxy(host.addr), await freeAddr()];
-    const charge = async () => void (await fetch(`http://${closed}`));
+    const charge = () => fetch(`http://${closed}`).catch((cause) => Promise.reject(new Error("no payment", { cause })));
     const worker = startWorker(t, new TierQ({ addrs: proxy.addr }), q, { consumer: "me" }, { charge });
-    const reason = `TypeError: fetch failed: connect ECONNREFUSED ${closed}`;
+    const reason = `no payment: connect ECONNREFUSED ${closed}`;
     assert.deepEqual(await q.deadReasons(1), [reason]);
     const status = await tq.getJob(id);
     const { state, groups, history, message } = status;
@@ -124,7 +124,7 @@ describe("an attempt", { concurrency: 6 }, () => {
       history.map(({ startedAt, durationMs, detail, ...facts }) => facts),
       [1, 2].map((attempt) => ({ attempt, outcome: "failed", consumer: "me", reason, queue: q.name, group: "g" })),
     );
-    assert.match(history[1].detail, /attempts\.test\.js:\d+.*\nCaused by: Error: connect ECONNREFUSED/s);
+    assert.match(history[1].detail, /attempts\.test\.js:\d+.*TypeError: fetch failed.*Error: connect ECONNREFUSED/s);
     assert.ok(history[1].durationMs > 0 && message.expiresAt - history[1].startedAt > 600_000);
     assert.deepEqual(
       [message.kind, `${message.body}`, message.key, message.priority],
@@ -188,6 +188,7 @@ test("any thrown value has a reason with its root cause, and a detail", () => {
     [new Error("x", { cause: both }), "x: RangeError: b", /Caused by: AggregateError/],
     [new Error("é".repeat(9999), { cause: "b" }), `${"é".repeat(126)}: b`, /\[\.\.\.\].*Caused by: b$/s],
     [Object.assign(new Error("later"), { stack: "at x", token: "SECRET" }), "later", /^later\nat x$/],
+    [new TypeError("fetch failed", { cause: new Error("refused") }), "TypeError: fetch failed: refused", /Caused by/],
     [{ status: 503 }, "{ status: 503 }", /status: 503/],
     [circle, "a", /Caused by: Error: b/],
     [Object.defineProperty(new Error("a"), "cause", { get: assert.fail }), "a", /^Error: a/],
