@@ -60,16 +60,24 @@ describe("a process", { concurrency: 4 }, () => {
     assert.deepEqual([await q.count("acked"), await q.count("dead")], [5, 0]);
   });
 
-  test("that blocks for ever loses only the blocking job's attempt", async (t) => {
+  test("that blocks for ever lets only the blocking job's lease run out", async (t) => {
     const q = await createQueue(tq, { config: { leaseMs: LEASE_MS } });
-    for (const kind of ["quick", "blocking", "quick"]) await q.add(kind);
+    const [, blocking] = await tq.enqueueMany(
+      q.name,
+      ["quick", "blocking", "quick"].map((kind) => ({ kind, payload: 0 })),
+    );
     const handlers = `{ quick() {}, blocking() { say("blocking"); block(); } }`;
     await script(t, q, `tq.work(queue, { group: "g", concurrency: 3, timeoutMs: 100 }, ${handlers})`).says("blocking");
     const quick = t.mock.fn();
     startWorker(t, tq, q, {}, { quick });
-    assert.deepEqual(await q.deadReasons(1), ["lease ran out"]);
+    // The lease counts as lost if the group has another lease at that moment.
+    const first = await until("a lease runs out", async () => (await q.history(blocking))[0]);
+    assert.match(first, /^(expired|lost):/);
     await q.reach("acked", 2);
-    assert.equal(quick.mock.callCount(), 1);
+    assert.deepEqual(
+      quick.mock.calls.map(({ arguments: [job] }) => [job.attempt, job.lastFailure]),
+      [[1, ""]],
+    );
   });
 
   test("has nothing that keeps it alive after a publish, and ignores proxy variables", async (t) => {

@@ -10,7 +10,7 @@ const MIN_EXTEND_GAP_MS = 50;
 const EXTEND_RETRY_MS = 200;
 /** Older settles do not hold back receives, because one partition that is down must not stop the others. */
 const RECENT_SETTLE_MS = 10_000;
-/** A signal to the process group also ends a handler's child processes, so the handler can fail just before the stop. */
+/** A signal to the process group also ends a handler's children, so the handler can fail just before the stop. */
 const STOP_LAG_MS = 250;
 
 interface Lease {
