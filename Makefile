@@ -456,6 +456,11 @@ define measure.bench-filters
 	$(TEST_ALL) -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
 endef
 
+## the histories of 1,000,000 jobs that fail five times with a stack of 4 KiB; 15 minutes
+define measure.bench-history
+	$(TEST_ALL) -count=1 -timeout=60m -run TestHistoryCost -v ./test/measure -args -history=1000000
+endef
+
 ## publishes with a limited token and a JWT, beside a plain token; five minutes, on a quiet machine
 define measure.bench-access
 	$(TEST_ALL) -count=1 -timeout=20m -run TestAccessCost -v ./test/measure -args -access-turns=200

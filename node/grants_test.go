@@ -184,6 +184,8 @@ func requestFor(m protoreflect.MethodDescriptor, queue, receipt string) members 
 		in["name"] = queue
 	case in["spec"] != nil:
 		in["spec"] = members{"to_group": "none"}
+	case name == "GetJob":
+		in["id"] = queue + "/0/1"
 	case name == "GrowQueue":
 		in["partitions"] = 2
 	case name == "ActOnMessages":

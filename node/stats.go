@@ -51,6 +51,8 @@ type PartitionStats struct {
 	Groups      []GroupStats   `json:"groups"`
 	FillRatio   float64        `json:"fill_ratio"` // publishes are refused at 1
 
+	// HistoryBytes is how much of their limit the histories of failed attempts use.
+	HistoryBytes uint64 `json:"history_bytes,omitempty"`
 	// Withheld says that this host's replica is quarantined, or does not serve during a dispute. Here is then false.
 	Withheld bool `json:"withheld,omitempty"`
 	// Cold says that this host's replica is stopped until its next use.
@@ -166,6 +168,7 @@ func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 	p.Here, p.Replica, p.Cold = true, uint64(part.Self()), part.IsCold()
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
+	p.HistoryBytes = part.HistoryBytes()
 	p.FillRatio = partition.FillRatio(meta.Options, meta.WantedCounters())
 	p.UnmatchedKept, p.LostWithoutGroup = meta.UnmatchedKept.Total(), meta.LostWithoutGroup
 	p.Unmatched, p.Schedules, p.ScheduleFault = meta.Unmatched, meta.Schedules, part.ScheduleFault()

@@ -61,6 +61,7 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	if o.Backend == nil { // Otherwise each deleting call would ask the test's backend for a count.
 		o.Preview = func(context.Context, Preview) (*tierqv1.Loss, error) { return &tierqv1.Loss{}, nil }
 	}
+	o.Job = func(context.Context, string, uint32, queue.Address) (queue.Job, error) { panic("not served") }
 	server := NewServer(o)
 	server.Mount(mux)
 	server.MountRedrives(mux, struct {

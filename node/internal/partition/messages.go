@@ -75,3 +75,6 @@ func (p *Partition) Purge(ctx context.Context, r api.PurgeQueue) (api.PurgeReply
 	reply := api.PurgeReply{Purged: p.reader.Meta().Counters.Purged - before.Counters.Purged, To: to}
 	return reply, p.awaitHomes(ctx, p.reader.Groups()...)
 }
+
+// HistoryBytes returns how much of their bound the histories of failed attempts use.
+func (p *Partition) HistoryBytes() uint64 { return p.reader.HistoryBytes() }

@@ -34,6 +34,7 @@ type State interface {
 	Browse(from queue.Address, limit, maxBytes int) ([]queue.StoredMessage, queue.Address, error)
 	Search(s queue.Search) (queue.Found, error)
 	Job(a queue.Address, now queue.Stamp) (queue.Job, error)
+	HistoryBytes() uint64
 	CountLoss(q queue.LossQuery) (*queue.LossCount, error)
 	Readiness(id queue.GroupID, now queue.Stamp, home *queue.HomeView) (queue.Readiness, error)
 	Filtered(id queue.GroupID, a queue.Address) (bool, error)

@@ -99,6 +99,7 @@ type QueueStats struct {
 		Applied    uint64         `json:"applied"`
 		Last       uint64         `json:"last_address"`
 		Line       uint64         `json:"line"`
+		History    uint64         `json:"history_bytes"`
 		Counters   map[string]any `json:"counters"`
 		Groups     []GroupStats   `json:"groups"`
 	} `json:"partitions"`
