@@ -13,6 +13,7 @@ import (
 // A new field of a stored message fails here until it is set, and Copy and Original carry it.
 func TestOriginalUndoesAChainOfCopies(t *testing.T) {
 	ofThePublish := []string{"Address", "Stamp", "Producer", "Seq", "Parked", "Unmatched"}
+	ofThePublish = append(ofThePublish, "Origin", "History") // Message.Bring carries these beside the headers.
 	m := queue.StoredMessage{
 		Stamp: 10, VisibleAt: 500, ExpiresAt: 570, Priority: 4, Key: []byte("k"), Body: []byte("b"),
 		Headers: []queue.Header{

@@ -260,7 +260,9 @@ func (s *step) attempt(target uint64, letters []*queue.DeadLetter, from Origin) 
 		if why != "" {
 			return code.New(code.InvalidArgument, "dead letter %d: %s", uint64(d.Address), why)
 		}
-		m.Bring(from.Queue, d.Message.IdempotencyKey(from.Queue, from.Partition), d.Message.History)
+		if s.keepsHistories() {
+			m.Bring(from.Queue, d.Message.IdempotencyKey(from.Queue, from.Partition), d.Message.History)
+		}
 		p.Messages = append(p.Messages, m)
 	}
 	ctx, cancel := context.WithTimeout(s.w.b.ctx, stepTimeout)
@@ -284,12 +286,16 @@ func (s *step) attempt(target uint64, letters []*queue.DeadLetter, from Origin) 
 	return nil
 }
 
+// keepsHistories says whether the source stores histories and moves. Its hosts then take copies that have them.
+func (s *step) keepsHistories() bool {
+	state, ok := s.w.b.o.State.(interface{ Meta() queue.Meta })
+	return ok && state.Meta().FormatLevel >= queue.LevelEnds
+}
+
 // noteMoves notes the addresses that letters have got in a target, if the source can remember them.
 func (s *step) noteMoves(target uint64, letters []*queue.DeadLetter, copies []queue.MessageResult) {
-	o := &s.w.b.o
-	places, knowsPlaces := o.Targets.(Places)
-	state, knowsLevel := o.State.(interface{ Meta() queue.Meta })
-	if !knowsPlaces || !knowsLevel || state.Meta().FormatLevel < queue.LevelEnds {
+	places, knowsPlaces := s.w.b.o.Targets.(Places)
+	if !knowsPlaces || !s.keepsHistories() {
 		return
 	}
 	name, partition, ok := places.Place(target)
