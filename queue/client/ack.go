@@ -117,7 +117,7 @@ func (a *acker) flushLocked() {
 
 func (a *acker) send(js []*job) {
 	defer a.calls.Done()
-	l, taken, how := a.n.l, len(js), &settling{kind: "ack", patient: true, ack: acrossHomes}
+	l, taken, how := a.n.l, len(js), &settling{kind: "ack", patient: true, ack: howeverLate}
 	if l.usesKeyBatches() {
 		js, how.ack = l.dropFailedBatches(js), AckOptions{LiveLease: true}
 	}

@@ -13,29 +13,38 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Handler works on one message. nil acks it; an error nacks it, see NackAfter, Reject, Hold and ErrRelease for other
-// ends. Its context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the
-// client is closed. After one of the last two, an error other than NackAfter, Reject or Hold releases the message
-// without counting.
+// Handler works on one message. nil acks it, even after the lease was lost. An error nacks it, and the message's
+// history keeps the error with its causes. See NackAfter, Reject, Hold, Unhandled, ErrRelease and ErrAbandon for other
+// ends.
+//
+// The context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the client is
+// closed. After one of the last two, an error that would nack the message releases it without counting, unless the
+// error is a NackAfter.
 //
 // In a queue with key order, a key's next message reaches a Handler only when the ack of the message before it is
 // answered, unless ConsumeOptions.KeyBatches is set.
 //
 // If a Handler panics or calls runtime.Goexit, its message is nacked with that as the reason and the consumer goes on.
-// The stack goes to Options.Logger, or without one to the standard log.
+// The stack goes to the history, and to Options.Logger, or without one to the standard log.
 type Handler func(ctx context.Context, d *Delivery) error
 
 // ErrRelease, returned by a Handler, gives the message back without counting a failure.
 var ErrRelease = errors.New("release")
 
 // NackAfter is the error of a Handler that overrides the group's backoff. The longest Delay is the queue's MaxDelay, or
-// 12 h if that is more. A longer Delay is cut to that limit, with a warning in the log.
+// 12 h if that is more. A longer Delay is cut to that limit, with a warning in the log. A Delay below 0
+// keeps the group's backoff.
 type NackAfter struct {
 	Delay time.Duration
 	Err   error
 }
 
-func (e *NackAfter) Error() string { return fmt.Sprintf("again after %s: %v", e.Delay, e.Err) }
+func (e *NackAfter) Error() string {
+	if e.Delay < 0 {
+		return fmt.Sprint(e.Err)
+	}
+	return fmt.Sprintf("again after %s: %v", e.Delay, e.Err)
+}
 
 // Unwrap returns the reason.
 func (e *NackAfter) Unwrap() error { return e.Err }
@@ -77,6 +86,10 @@ type ConsumeOptions struct {
 	// DrainTimeout is how long handlers may go on after the consumer is stopped. Their contexts then end. The consumer
 	// tries for as long, and at least for 3 s, to release the messages that no handler has seen. Defaults to 30 s.
 	DrainTimeout time.Duration
+	// StopGrace, if above 0, releases a message whose handler fails during a stop, or at most this long before the
+	// stop. A stop signal to the whole process group also kills a handler's child processes. Each nack therefore waits
+	// for this time, while its handler goes on with the next message. NackAfter and Reject keep their effect.
+	StopGrace time.Duration
 	// AckTimeout bounds one settling call. Defaults to 30 s.
 	AckTimeout time.Duration
 	// OnSettled, if set, hears of every message that was settled; it must not block. A panic in it is only logged.
@@ -167,6 +180,10 @@ type job struct {
 	key     orderKey
 	batch   *keyBatch // nil unless it follows, or is followed by, a message without waiting for an ack
 	passed  bool      // it has passed its key's turn on before its ack was answered
+	// finished says that an earlier delivery of the message was acked while this one waited for its key's turn.
+	finished bool
+	// lingers says that a goroutine of its own settles the message and frees its room, after the handler has gone on.
+	lingers bool
 
 	// Guarded by the leases' mu.
 	due  time.Time // when its lease is to be lengthened
@@ -397,7 +414,9 @@ func (l *consumer) work(ctx context.Context, i int, j *job) {
 	returned := false
 	defer func() {
 		l.pace.end(i)
-		j.lane.free(j)
+		if !j.lingers {
+			j.lane.free(j)
+		}
 		if !returned {
 			l.workers.Go(func() { l.worker(ctx, i) })
 		}
@@ -442,7 +461,7 @@ func (l *consumer) release(js []*job, calls *sync.WaitGroup) {
 			ctx, cancel := context.WithTimeout(context.Background(), l.releaseTime())
 			defer cancel()
 			for some := range slices.Chunk(js, maxReceipts) {
-				rs, _ := n.settle(ctx, &settling{kind: "release", insists: true, unsent: true}, receiptsOf(some))
+				rs, _ := n.settle(ctx, refunding(), receiptsOf(some))
 				l.settled("release", some, rs)
 			}
 		})

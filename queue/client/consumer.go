@@ -139,9 +139,12 @@ type AckOptions struct {
 	AcrossHomes bool
 	// LiveLease refuses a lease that has run out or was given back.
 	LiveLease bool
+	// Late finishes the message even if it was nacked, has been delivered again, or is a dead letter that is still in
+	// its group. Late implies AcrossHomes, and excludes LiveLease.
+	Late bool
 }
 
-// AckWith is Ack with options. With either option, the ack of a finished message succeeds and is Already.
+// AckWith is Ack with options. With any option, the ack of a finished message succeeds and is Already.
 func (c *Client) AckWith(ctx context.Context, queue, group string, o AckOptions,
 	receipts ...string) ([]Settled, error) {
 	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "ack", ack: o}, receipts)
@@ -150,8 +153,7 @@ func (c *Client) AckWith(ctx context.Context, queue, group string, o AckOptions,
 // Nack gives messages back and counts a failure. delay overrides the group's backoff; below 0 it does not. A nack of
 // unknown outcome is not repeated: the message comes again anyway, at the latest when its lease runs out.
 func (c *Client) Nack(ctx context.Context, queue, group string, delay time.Duration, reason string, receipts ...string) ([]Settled, error) {
-	s := &settling{kind: "nack", delay: delay, reason: cutText(reason, maxReasonBytes)}
-	return c.settle(ctx, homeOf(queue, group), nil, s, receipts)
+	return c.NackWith(ctx, queue, group, delay, Failure{Reason: reason}, receipts...)
 }
 
 // Release gives messages back without counting a failure. Like Nack it is not repeated when its outcome is unknown.
@@ -161,8 +163,7 @@ func (c *Client) Release(ctx context.Context, queue, group string, receipts ...s
 
 // Reject makes dead letters of messages now.
 func (c *Client) Reject(ctx context.Context, queue, group, reason string, receipts ...string) ([]Settled, error) {
-	s := &settling{kind: "reject", reason: cutText(reason, maxReasonBytes)}
-	return c.settle(ctx, homeOf(queue, group), nil, s, receipts)
+	return c.RejectWith(ctx, queue, group, Failure{Reason: reason}, receipts...)
 }
 
 // Extend makes leases end lease from now; 0 ends them at once, which counts an attempt. An extend
@@ -177,15 +178,22 @@ type settling struct {
 	delay  time.Duration // of a release, or of a nack: there, below 0 is the group's backoff
 	hold   Scope         // of a release
 	reason string
+	detail string        // of a nack or a reject
+	giveUp time.Duration // of a release with a reason
 	lease  time.Duration
 	// patient: of an ack by a stream whose answer nobody waits for
 	patient bool
 	ack     AckOptions // AcrossHomes holds for every kind
 	// insists: of a nack, release or reject that is repeated like an ack
 	insists bool
-	// unsent: of a release of messages that no handler has seen
+	// unsent: of a release that returns the tokens of rate limits
 	unsent bool
+	// excusable: of a nack that a stop may have caused
+	excusable bool
 }
+
+// acrossHomes is also set for a late ack, because an older host knows only that option.
+func (s *settling) acrossHomes() bool { return s.ack.AcrossHomes || s.ack.Late }
 
 // repeats says that the call may be made again when its outcome is unknown.
 func (s *settling) repeats() bool { return s.kind == "ack" || s.kind == "extend" || s.insists }
@@ -228,17 +236,19 @@ func (c *Client) settleOnce(ctx context.Context, to route, partition *uint32, s 
 	switch s.kind {
 	case "ack":
 		return settle(ctx, c, to, receipts, s, ackStub, &tierqv1.AckRequest{Queue: q, Partition: partition, Group: g,
-			Receipts: receipts, AcrossHomes: s.ack.AcrossHomes, LiveLease: s.ack.LiveLease})
+			Receipts: receipts, AcrossHomes: s.acrossHomes(), LiveLease: s.ack.LiveLease, Late: s.ack.Late})
 	case "nack":
 		return settle(ctx, c, to, receipts, s, nackStub, &tierqv1.NackRequest{Queue: q, Partition: partition, Group: g,
-			Receipts: receipts, Reason: s.reason, DelayMs: s.delayMs(), AcrossHomes: s.ack.AcrossHomes})
+			Receipts: receipts, Reason: s.reason, DelayMs: s.delayMs(), AcrossHomes: s.ack.AcrossHomes,
+			Detail: s.detail, Worker: s.worker()})
 	case "release":
 		return settle(ctx, c, to, receipts, s, releaseStub, &tierqv1.ReleaseRequest{Queue: q, Partition: partition,
 			Group: g, Receipts: receipts, DelayMs: wireMillis(s.delay), Hold: string(s.hold), Unsent: s.unsent,
-			AcrossHomes: s.ack.AcrossHomes})
+			AcrossHomes: s.ack.AcrossHomes, Reason: s.reason, GiveUpAfterMs: wireMillis(s.giveUp), Worker: s.worker()})
 	case "reject":
 		return settle(ctx, c, to, receipts, s, rejectStub, &tierqv1.RejectRequest{Queue: q, Partition: partition,
-			Group: g, Receipts: receipts, Reason: s.reason, AcrossHomes: s.ack.AcrossHomes})
+			Group: g, Receipts: receipts, Reason: s.reason, AcrossHomes: s.ack.AcrossHomes,
+			Detail: s.detail, Worker: s.worker()})
 	}
 	return settle(ctx, c, to, receipts, s, extendStub, &tierqv1.ExtendRequest{Queue: q, Partition: partition, Group: g,
 		Receipts: receipts, LeaseMs: wireMillis(s.lease), EndNow: s.lease <= 0, AcrossHomes: s.ack.AcrossHomes})

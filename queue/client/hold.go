@@ -64,6 +64,9 @@ type ReleaseOptions struct {
 	Delay time.Duration
 	// Hold lasts for Delay, which is cut to MaxHold. A hold never ends a longer one, and outlasts a failover.
 	Hold Scope
+	// Reason says that no handler could start the messages, and GiveUpAfter bounds their waiting, as in [Unhandled].
+	Reason      string
+	GiveUpAfter time.Duration
 }
 
 // ReleaseWith is Release with options. A host that has released a message without its delay gives LIMIT_REACHED with
@@ -74,10 +77,17 @@ func (c *Client) ReleaseWith(ctx context.Context, queue, group string, o Release
 	if o.Delay < 0 {
 		e = code.New(code.InvalidArgument, "Delay: %v is below zero: use a longer time, or 0", o.Delay)
 	}
+	if o.GiveUpAfter < 0 {
+		e = code.New(code.InvalidArgument, "GiveUpAfter: %v is below zero: use a longer time, or 0", o.GiveUpAfter)
+	}
 	if e != nil {
 		return settleAll(receipts, e), e
 	}
-	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "release", delay: o.Delay, hold: o.Hold}, receipts)
+	s := &settling{
+		kind: "release", delay: o.Delay, hold: o.Hold,
+		reason: cutText(o.Reason, maxReasonBytes), giveUp: o.GiveUpAfter, unsent: o.Reason != "",
+	}
+	return c.settle(ctx, homeOf(queue, group), nil, s, receipts)
 }
 
 // ignored returns an error if a host has answered OK to a release without knowing its delay.

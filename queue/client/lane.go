@@ -371,7 +371,7 @@ func (n *lane) releaseLate(ms []*tierqv1.Message) {
 		for i, m := range some {
 			receipts[i] = m.Receipt
 		}
-		_, _ = n.settle(ctx, releasing(), receipts) // The end of the stream may have released them already.
+		_, _ = n.settle(ctx, refunding(), receipts) // The end of the stream may have released them already.
 	}
 }
 

@@ -108,7 +108,6 @@ func (l *lateAnswers) offer(ctx context.Context, req *tierqv1.ReceiveRequest, re
 	}
 	for p, some := range receipts {
 		// After a failure the messages come again when their lease runs out.
-		_, _ = l.c.settle(ctx, homeIn(req.Queue, p, req.Group), &p,
-			&settling{kind: "release", insists: true, unsent: true}, some)
+		_, _ = l.c.settle(ctx, homeIn(req.Queue, p, req.Group), &p, refunding(), some)
 	}
 }

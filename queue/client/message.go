@@ -63,6 +63,8 @@ type Published struct {
 	Elapsed time.Duration
 	// Err is why the message was not stored (EffectNone) or may have been (EffectMaybe).
 	Err *code.Error
+	// Queue is the name under which the message was published; "" if it was never sent.
+	Queue string
 }
 
 // Delivery is one message handed to a consumer, leased to it until the lease ends.
@@ -89,6 +91,8 @@ type Delivery struct {
 	Priority     uint8
 	// MaxInFlightPerKey is the group's limit, if the message has a key; 0 for none.
 	MaxInFlightPerKey uint32
+
+	copiedKey string // the idempotency key of a message that was published at another address
 }
 
 func (m *Message) check() *code.Error {
@@ -184,7 +188,7 @@ func deliveryOf(queue, group string, m *tierqv1.Message) *Delivery {
 		Attempt: m.Attempt, Published: time.UnixMilli(int64(m.PublishedUnixMs)),
 		Lease: time.Duration(m.LeaseMs) * time.Millisecond, Producer: m.ProducerId, Seq: m.Seq, LastFailure: m.LastFailure, Round: m.Round,
 		Queue: queue, Group: cmp.Or(group, defaultGroup), Priority: uint8(m.Priority),
-		MaxInFlightPerKey: m.MaxInFlightPerKey,
+		MaxInFlightPerKey: m.MaxInFlightPerKey, copiedKey: m.IdempotencyKey,
 	}
 	if m.FirstDeliveredUnixMs != 0 {
 		d.FirstDelivered = time.UnixMilli(int64(m.FirstDeliveredUnixMs))

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/queue/client/internal/failure"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -17,32 +18,70 @@ func (l *consumer) handle(ctx context.Context, j *job) {
 	hctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !l.leases.begin(j, cancel) || j.batch.hasFailed() {
-		// Its lease was lost while it waited, or an earlier ack of its key batch has failed, so it comes again. The
-		// home is told all the same: it counts in the stream's window.
-		l.leases.drop(j)
-		call, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
-		defer cancel()
-		_, _ = j.lane.settle(call, &settling{kind: "release"}, []string{j.Receipt})
-		l.giveBackNow(l.backlog.pass(j, false, l.c.opts.Clock.Now()))
+		// Its lease was lost while it waited, or an earlier ack of its key batch has failed, so it comes again.
+		l.forget(j)
 		return
 	}
 	var end *settling
 	returned := false
 	defer func() {
 		if !returned {
-			end = &settling{kind: "nack", delay: -1, reason: reasonOf(l.crashed("handler", j, recover()))}
+			end = l.failing(l.crashed("handler", j, recover()))
 		}
 		cancel()
-		l.leases.drop(j)
-		if end == nil {
-			j.lane.acks.add(j)
-		} else {
-			l.settle(j, end)
-		}
+		l.conclude(ctx, j, end)
 	}()
-	err := l.h(hctx, j.Delivery)
-	end = outcomeOf(err, l.interrupted(ctx, err))
+	if !j.finished {
+		end = l.outcomeOf(ctx, l.h(hctx, j.Delivery))
+	}
 	returned = true
+}
+
+// forget ends a message whose lease is probably over. The home is told all the same, because the message counts in the
+// stream's window. A home refuses this release if the lease has run out.
+func (l *consumer) forget(j *job) {
+	l.leases.drop(j)
+	call, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
+	defer cancel()
+	_, _ = j.lane.settle(call, &settling{kind: "release", unsent: true}, []string{j.Receipt})
+	l.giveBackNow(l.backlog.pass(j, false, l.c.opts.Clock.Now()))
+}
+
+// conclude settles a message whose handler has ended. A nil end is an ack.
+func (l *consumer) conclude(ctx context.Context, j *job, end *settling) {
+	switch {
+	case end == nil:
+		if gone := l.leases.drop(j); gone && l.usesKeyBatches() { // The acks of a batch need live leases.
+			l.settle(j, &settling{kind: "ack", ack: howeverLate})
+		} else {
+			j.lane.acks.add(j)
+		}
+	case end == abandoning:
+		l.linger(j, func() { l.abandon(ctx, j) })
+	case end.excusable && l.o.StopGrace > 0:
+		l.linger(j, func() { l.settle(j, l.unlessStopped(end)) })
+	default:
+		l.settle(j, end)
+	}
+}
+
+// linger settles j in a goroutine, so that a settle which must wait holds up no handler. A drain waits for it.
+func (l *consumer) linger(j *job, settle func()) {
+	j.lingers = true
+	l.workers.Go(func() {
+		settle()
+		j.lane.free(j)
+	})
+}
+
+// unlessStopped waits for StopGrace and returns nack, or returns a release as soon as the consumer stops.
+func (l *consumer) unlessStopped(nack *settling) *settling {
+	select {
+	case <-time.After(l.o.StopGrace):
+		return nack
+	case <-l.stopped:
+		return refunding()
+	}
 }
 
 // interrupted reports whether the consumer's own stop may have caused a handler's error. Any error counts once the
@@ -53,35 +92,56 @@ func (l *consumer) interrupted(handlers context.Context, err error) bool {
 }
 
 // outcomeOf returns how a handler's result settles its message; nil is an ack. The methods of err may panic too.
-func outcomeOf(err error, interrupted bool) *settling {
+func (l *consumer) outcomeOf(handlers context.Context, err error) *settling {
+	if err == nil {
+		return nil
+	}
 	var reject *Reject
 	var after *NackAfter
 	var hold *Hold
+	var unhandled *Unhandled
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &hold):
 		return hold.settling()
+	case errors.As(err, &unhandled):
+		return unhandled.settling()
+	case errors.Is(err, ErrRelease) && l.hasStopped():
+		return refunding()
 	case errors.Is(err, ErrRelease):
 		return releasing()
+	case errors.Is(err, ErrAbandon):
+		return abandoning
 	case errors.As(err, &reject):
-		return &settling{kind: "reject", reason: reasonOf(reject.Reason)}
+		return Failure{failure.Line(reject.Reason), detailOf(err, l.h)}.settling("reject", 0)
 	case errors.As(err, &after):
-		return &settling{kind: "nack", delay: after.Delay, reason: reasonOf(err.Error())}
-	case interrupted:
-		return releasing()
+		return Failure{failure.Reason(err), detailOf(err, l.h)}.settling("nack", after.Delay)
+	case l.interrupted(handlers, err):
+		return refunding()
 	}
-	return &settling{kind: "nack", delay: -1, reason: reasonOf(err.Error())}
+	return l.failing(err)
 }
 
-// acrossHomes lets the work of a handler count after its home has crashed.
-var acrossHomes = AckOptions{AcrossHomes: true}
+// failing is the nack for an error that asks for nothing else.
+func (l *consumer) failing(err error) *settling {
+	s := Failure{failure.Reason(err), detailOf(err, l.h)}.settling("nack", -1)
+	s.excusable = true
+	return s
+}
+
+var (
+	// acrossHomes lets the work of a handler count after its home has crashed.
+	acrossHomes = AckOptions{AcrossHomes: true}
+	// howeverLate lets a handler's success count whenever it comes.
+	howeverLate = AckOptions{Late: true}
+	// abandoning stands for ErrAbandon, and is never sent.
+	abandoning = new(settling)
+)
 
 // releasing is a release that is repeated while its outcome is unknown: a lease that ran out would cost an attempt.
 func releasing() *settling { return &settling{kind: "release", insists: true} }
 
-// reasonOf makes of what a handler says what a dead letter keeps.
-func reasonOf(s string) string { return cutText(s, 200) }
+// refunding is releasing for a message that has not had its chance, and so gets its rate tokens back.
+func refunding() *settling { return &settling{kind: "release", insists: true, unsent: true} }
 
 // maxReasonBytes is what a host keeps of a reason. An older host refuses a longer one.
 const maxReasonBytes = 255
@@ -89,9 +149,10 @@ const maxReasonBytes = 255
 // cutText returns the whole characters in the first bytes of s. Protobuf cannot carry a text that is not UTF-8.
 func cutText(s string, bytes int) string { return strings.ToValidUTF8(s[:min(len(s), bytes)], "") }
 
-// settle ends a message that is not acked. It ignores the consumer's end: what was finished is reported. The later
+// settle ends one message by a call of its own. It ignores the consumer's end: what was finished is reported. The later
 // messages of the key go back first, so that no other consumer gets the key while this consumer holds a part of it.
 func (l *consumer) settle(j *job, s *settling) {
+	l.leases.drop(j)
 	if j.ordered {
 		l.giveBackNow(l.backlog.takeFollowers(j))
 	}
@@ -105,13 +166,14 @@ func (l *consumer) settle(j *job, s *settling) {
 	if s.hold != ScopeMessage {
 		settle = l.settleHold
 	}
-	s.ack, s.insists = acrossHomes, true // A home counts the failure of one lease once.
+	s.ack.AcrossHomes, s.insists = true, true // A home counts the failure of one lease once.
 	rs := settle(ctx, j, s)
 	if len(rs) == 1 && rs[0].Warning != "" {
 		l.warn("the host has changed a delay or a hold", j, zap.String("change", rs[0].Warning))
 	}
 	held = append(held, l.takeHeld(j, s.hold)...)
-	l.giveBackNow(append(held, l.backlog.pass(j, false, l.c.opts.Clock.Now())...))
+	acked := s.kind == "ack" && firstFailure(rs) == nil
+	l.giveBackNow(append(held, l.backlog.pass(j, acked, l.c.opts.Clock.Now())...))
 	l.settled(s.kind, []*job{j}, rs)
 }
 

@@ -183,8 +183,9 @@ func (s *session) settle(ctx context.Context, how *settling, receipts []string) 
 		delete(s.pending, id)
 	}()
 	m := &tierqv1.ConsumeSettle{Id: id, Kind: how.kind, Receipts: receipts, DelayMs: how.delayMs(), Reason: how.reason, LeaseMs: wireMillis(how.lease), Patient: how.patient}
-	m.Hold, m.Unsent, m.AcrossHomes = string(how.hold), how.unsent, how.ack.AcrossHomes
-	m.LiveLease = how.ack.LiveLease
+	m.Hold, m.Unsent, m.AcrossHomes = string(how.hold), how.unsent, how.acrossHomes()
+	m.LiveLease, m.Late = how.ack.LiveLease, how.ack.Late
+	m.Detail, m.Worker, m.GiveUpAfterMs = how.detail, how.worker(), wireMillis(how.giveUp)
 	if !s.send(ctx, &tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: m}}) {
 		return nil, false
 	}

@@ -794,7 +794,7 @@ func (s *stream) resolveLocked(it *item, r Published) {
 		return
 	}
 	it.done = true
-	r.Partition = s.key.partition
+	r.Queue, r.Partition = s.key.queue, s.key.partition
 	it.p.resolve(it.i, r)
 }
 

@@ -16,7 +16,7 @@ func (c *Client) hasLogger() bool { return c.log.Core().Enabled(zap.ErrorLevel) 
 func (l *consumer) warn(what string, j *job, more ...zap.Field) {
 	l.c.warn(what, append([]zap.Field{
 		zap.String("queue", l.queue), zap.String("group", j.Group),
-		zap.Uint32("partition", j.Partition), zap.Uint64("address", j.Address),
+		zap.Uint32("partition", j.Partition), zap.Uint64("address", j.Address), zap.String("job", j.ID()),
 	}, more...)...)
 }
 

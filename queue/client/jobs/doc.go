@@ -9,7 +9,7 @@
 // for a [client.Handler]: nil finishes the job, and an error retries it by the group's policy. Three kinds of job reach
 // no handler:
 //
-//   - A job of an unknown kind is retried, because a deploy may be under way.
+//   - A job of an unknown kind comes again without using an attempt, because a deploy may be under way.
 //   - A message without a kind becomes a dead letter, because no deploy can mend it.
 //   - A payload that does not decode becomes a dead letter too. Unknown fields are ignored.
 //

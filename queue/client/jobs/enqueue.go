@@ -36,7 +36,8 @@ type Options struct {
 	Priority uint8
 }
 
-// Enqueue stores one job in q, and waits for the answer as [client.Client.Publish] does. An error is a *code.Error.
+// Enqueue stores one job in q, and waits for the answer as [client.Client.Publish] does. The result's ID method
+// returns the job's id. An error is a *code.Error.
 func (k Kind[T]) Enqueue(ctx context.Context, q Queue, payload T) (client.Published, error) {
 	return k.EnqueueWith(ctx, q, payload, Options{})
 }

@@ -27,7 +27,7 @@ const (
 // A name is UTF-8, and has 1 to MaxKindBytes bytes.
 type Kind[T any] string
 
-// Job is what a handler gets: the decoded payload, and the delivery with its attempt, key and headers.
+// Job is what a handler gets: the decoded payload, and the delivery with its id, attempt, key and headers.
 type Job[T any] struct {
 	Payload T
 	*client.Delivery
@@ -37,6 +37,7 @@ type Job[T any] struct {
 type Route struct {
 	kind    string
 	handler client.Handler
+	source  any // the program's function, which the history names
 	timeout time.Duration
 }
 
@@ -46,7 +47,7 @@ func (k Kind[T]) Handle(handler func(context.Context, Job[T]) error) Route {
 	if handler == nil {
 		return Route{kind: string(k)} // Worker.Validate names the mistake.
 	}
-	return Route{kind: string(k), handler: func(ctx context.Context, d *client.Delivery) error {
+	return Route{kind: string(k), source: handler, handler: func(ctx context.Context, d *client.Delivery) error {
 		job := Job[T]{Delivery: d}
 		if err := json.Unmarshal(d.Body, &job.Payload); err != nil {
 			why := cmp.Or(jsonfault.Find(d.Body), outcome.Text(err))

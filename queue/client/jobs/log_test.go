@@ -55,7 +55,7 @@ func testOnlyFailuresAreLogged(t *testing.T) {
 	require.Less(t, len(log), 2000)
 	assert.Equal(t, 2, strings.Count(log, "\n"), log)
 	assert.Contains(t, log,
-		`msg="tierq: a job has failed" queue=q group=$default kind=task partition=0 address=2 attempt=1 error=busy`)
+		`a job has failed" job=q/0/2 queue=q group=$default kind=task partition=0 address=2 attempt=1 error=busy`)
 	assert.Contains(t, log, `address=4 attempt=1 error="reject: the payload does not decode: parsing time`)
 	assert.NotContains(t, log, "secret")
 }

@@ -5,31 +5,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/failure"
 	"github.com/tierq/tierq/queue/client/internal/outcome"
 )
-
-// stuckAfter is how long a handler may take to return after its context has ended.
-const stuckAfter = time.Second
 
 // run is one call of Worker.Run.
 type run struct {
 	Worker
 	client   *client.Client
 	routes   map[string]Route
-	stopping <-chan struct{}
+	serving  context.Context // ends at the stop
 	stop     context.CancelCauseFunc
 	stuck    atomic.Int64
+	unstuck  chan struct{}        // one token: stuck has fallen
 	keyOrder atomic.Pointer[bool] // nil until the fleet has told
+	warned   atomic.Int64         // the Unix minute of the last warning about an unknown kind
 }
 
-func newRun(w Worker, c *client.Client, stopping <-chan struct{}, stop context.CancelCauseFunc) *run {
-	r := &run{Worker: w, client: c, routes: map[string]Route{}, stopping: stopping, stop: stop}
+func newRun(serving context.Context, w Worker, c *client.Client, stop context.CancelCauseFunc) *run {
+	r := &run{
+		Worker: w, client: c, routes: map[string]Route{}, serving: serving, stop: stop, unstuck: make(chan struct{}, 1),
+	}
 	for _, route := range w.Routes {
 		route.timeout = cmp.Or(route.timeout, w.Timeout)
 		r.routes[route.kind] = route
@@ -37,14 +40,17 @@ func newRun(w Worker, c *client.Client, stopping <-chan struct{}, stop context.C
 	return r
 }
 
-// logFailures is the outermost Middleware, so it logs the result that settles the job.
-func (r *run) logFailures(next client.Handler) client.Handler {
+// report is the outermost Middleware, so it logs and describes the result that settles the job.
+func (r *run) report(next client.Handler) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		err := next(ctx, d)
+		if err == nil {
+			return nil
+		}
 		if outcome.Of(ctx, err).Failed() {
 			r.Logger.WarnContext(ctx, "tierq: a job has failed", append(about(d), "error", outcome.Text(err))...)
 		}
-		return err
+		return client.WithDetail(err, failure.Detail(err, r.routes[d.Header(KindHeader)].source))
 	}
 }
 
@@ -56,13 +62,41 @@ func (r *run) handle(ctx context.Context, d *client.Delivery) error {
 	}
 	route, known := r.routes[kind]
 	if !known {
-		return &client.NackAfter{Delay: r.UnknownKindDelay, Err: fmt.Errorf("unknown kind %.128q", kind)}
+		if minute := time.Now().Unix() / 60; r.warned.Swap(minute) != minute {
+			r.Logger.WarnContext(ctx, "tierq: a job of an unknown kind waits for another worker", about(d)...)
+		}
+		reason := fmt.Sprintf("unknown kind %.128q", kind)
+		return &client.Unhandled{Reason: reason, Delay: r.UnknownKindDelay, GiveUpAfter: r.UnknownKindTimeout}
 	}
 	t, err := r.awaitTurn(ctx, d)
 	if err != nil {
 		return err
 	}
-	return r.limit(ctx, route, d, t)
+	return r.excuse(r.limit(ctx, route, d, t))
+}
+
+// excuse turns a failure during a stop into a release. Consume would do the same, but middleware must see the outcome.
+// The stop's signal may reach a handler's child process first, so such a failure waits for the stop.
+func (r *run) excuse(err error) error {
+	if err == nil || r.Consume.StopGrace < 0 || !isPlain(err) {
+		return err
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && (exit.ExitCode() < 0 || exit.ExitCode() > 128) {
+		select {
+		case <-r.serving.Done():
+		case <-time.After(r.Consume.StopGrace):
+		}
+	}
+	if r.serving.Err() != nil {
+		return fmt.Errorf("%w: %w", outcome.ErrStopping, err)
+	}
+	return err
+}
+
+// isPlain reports whether err leaves it to the group's policy what becomes of the job.
+func isPlain(err error) bool {
+	_, putOff := errors.AsType[*client.NackAfter](err)
+	return !putOff && outcome.Of(context.Background(), err) == outcome.Nack
 }
 
 // awaitTurn returns when no other handler runs d, and its key is below its limit of handlers. The hosts count a handler
@@ -80,8 +114,9 @@ func (r *run) awaitTurn(ctx context.Context, d *client.Delivery) (*turn, error) 
 			return mine, nil
 		case !o.stuck:
 			patience = nil
-		case o.job == mine.job:
-			return nil, errors.New("an earlier attempt still runs: its handler ignores its context")
+		case o.job == mine.job: // Waiting here would take a handler's place from other jobs.
+			delay := min(max(time.Since(o.since)/4, time.Second), time.Minute)
+			return nil, &client.Unhandled{Reason: "an earlier run of the job has not ended", Delay: delay}
 		case patience == nil: // This job is not at fault, so it must not lose attempts.
 			r.Logger.WarnContext(ctx, "tierq: a job waits for a stuck handler of its key", about(d)...)
 			patience = time.After(r.Consume.DrainTimeout)
@@ -90,7 +125,7 @@ func (r *run) awaitTurn(ctx context.Context, d *client.Delivery) (*turn, error) 
 		case <-o.changed:
 		case <-ctx.Done():
 			return nil, client.ErrRelease
-		case <-r.stopping:
+		case <-r.serving.Done():
 			return nil, client.ErrRelease
 		case <-patience:
 			// The key stays out of the error, because a key often names a person.
@@ -125,66 +160,59 @@ func (r *run) limit(ctx context.Context, route Route, d *client.Delivery, t *tur
 		defer cancel()
 	}
 	result := make(chan error, 1)
-	go r.call(ctx, route.handler, d, func(err error) {
-		turns.end(t)
-		result <- err
-	})
-	var err error
-	select {
-	case err = <-result:
-	case <-ctx.Done():
-		select {
-		case err = <-result:
-		case <-time.After(stuckAfter):
-			r.abandon(ctx, d, t, result)
-			err = errors.New("the handler ignores its context")
-		}
+	go r.call(ctx, route.handler, d, result)
+	returned, err := await(ctx, result)
+	if returned {
+		turns.end(t, err == nil, ctx.Err() != nil)
+	} else {
+		r.abandon(ctx, d, t, result)
+		err = errors.New("the handler ignores its context")
 	}
-	if err != nil && late != nil && context.Cause(ctx) == late {
-		return fmt.Errorf("%w: %w", late, err)
+	if err == nil || late == nil || context.Cause(ctx) != late {
+		return err
+	}
+	err = fmt.Errorf("%w: %w", late, err)
+	if cause := context.Cause(r.serving); isPlain(err) && (cause == nil || errors.Is(cause, ErrStuck)) {
+		// A stop for stuck handlers must not excuse their jobs, which would end one worker after the other for ever.
+		return &client.NackAfter{Delay: -1, Err: err}
 	}
 	return err
 }
 
-// call calls done exactly once, however the handler ends. Consume cannot recover a panic of this goroutine.
-func (r *run) call(ctx context.Context, handler client.Handler, d *client.Delivery, done func(error)) {
+// await returns a handler's result, unless the handler is stuck.
+func await(ctx context.Context, result <-chan error) (returned bool, _ error) {
+	select {
+	case err := <-result:
+		return true, err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-result:
+		return true, err
+	case <-time.After(stuckAfter):
+		return false, nil
+	}
+}
+
+// call sends exactly one result, however the handler ends. Consume cannot recover a panic of this goroutine.
+func (r *run) call(ctx context.Context, handler client.Handler, d *client.Delivery, result chan<- error) {
 	var err error
 	returned := false
 	defer func() {
 		if !returned {
-			err = errors.New("the handler called runtime.Goexit")
-			if recovered := recover(); recovered != nil {
-				err = fmt.Errorf("panic: %v", recovered)
-			}
+			err = failure.Crashed("handler", recover())
 			r.Logger.ErrorContext(ctx, "tierq: a handler did not return",
 				append(about(d), "reason", outcome.Text(err), "stack", string(debug.Stack()))...)
 		}
-		done(err)
+		result <- err
 	}()
 	err = handler(ctx, d)
 	returned = true
 }
 
-// abandon counts a handler as stuck until its result comes.
-func (r *run) abandon(ctx context.Context, d *client.Delivery, t *turn, result <-chan error) {
-	turns.abandon(t)
-	n := r.stuck.Add(1)
-	r.Logger.ErrorContext(ctx, "tierq: a handler ignores its context, and is left running",
-		append(about(d), "cause", context.Cause(ctx), "stuck", n)...)
-	if n >= int64(r.MaxStuck) {
-		r.stop(fmt.Errorf("%w: %d of queue %q are stuck: restart the process", ErrStuck, n, d.Queue))
-	}
-	go func() {
-		err := <-result
-		left := r.stuck.Add(-1)
-		r.Logger.WarnContext(ctx, "tierq: a stuck handler has returned, and its result is dropped",
-			append(about(d), "failed", err != nil, "stuck", left)...)
-	}()
-}
-
 // about returns the attributes that name a job in the log.
 func about(d *client.Delivery) []any {
 	kind := d.Header(KindHeader)
-	return []any{"queue", d.Queue, "group", d.Group, "kind", kind[:min(len(kind), MaxKindBytes)],
+	return []any{"job", d.ID(), "queue", d.Queue, "group", d.Group, "kind", kind[:min(len(kind), MaxKindBytes)],
 		"partition", d.Partition, "address", d.Address, "attempt", d.Attempt}
 }

@@ -3,6 +3,7 @@ package jobs_test
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/fleettest"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
@@ -40,11 +42,49 @@ func testAStuckHandlerHoldsUpNoOtherJob(t *testing.T) {
 	r.start(w)
 	assert.Equal(t, "hang", next(t, began).Payload)
 	assert.Equal(t, "other", next(t, began).Payload)
-	assert.Equal(t, "an earlier attempt still runs: its handler ignores its context", r.awaitDead(1)["hang"])
-	assert.Empty(t, began, "the job ran twice at once")
 	r.awaitLog("a handler ignores its context")
+	fleettest.Await(t, func() bool { return len(r.job("q/0/1").History) == 2 })
+	job := r.job("q/0/1")
+	assert.Equal(t, "an earlier run of the job has not ended", job.History[1].Reason)
+	assert.EqualValues(t, 1, job.Groups[0].Attempts, "only the time limit uses an attempt")
 	free()
-	r.awaitLog("a stuck handler has returned")
+	r.awaitLog("a stuck handler has returned, and its job is finished")
+	assert.Equal(t, tierqv1.JobState_JOB_STATE_FINISHED, r.job("q/0/1").State)
+	assert.Empty(t, began, "the job ran twice")
+}
+
+func TestADrainWaitsForTheSuccessOfAStuckHandler(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		r := newRig(t, client.QueueSpec{Partitions: 3}, client.GroupSpec{MaxAttempts: 1})
+		r.enqueue(task, "", "hang")
+		w, began, free := hanging(t)
+		w.Consume.DrainTimeout = time.Hour
+		stop, _ := r.start(w)
+		id := next(t, began).ID()
+		r.awaitDead(1)
+		time.AfterFunc(time.Second, free)
+		stop()
+		assert.Equal(t, tierqv1.JobState_JOB_STATE_FINISHED, r.job(id).State)
+	})
+}
+
+func TestARedeliveryDoesNotRepeatARunThatSucceeds(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		r := newRig(t, client.QueueSpec{}, client.GroupSpec{Lease: time.Second})
+		r.enqueue(task, "", "x")
+		var runs atomic.Int64
+		r.start(jobs.Worker{Consume: client.ConsumeOptions{Concurrency: 2}, Routes: []jobs.Route{
+			task.Handle(func(ctx context.Context, job jobs.Job[string]) error {
+				runs.Add(1)
+				_, err := r.Client.Release(ctx, "q", "", job.Receipt) // The lease is lost, and the job comes again.
+				assert.NoError(t, err)
+				<-ctx.Done()
+				return nil
+			}),
+		}})
+		fleettest.Await(t, func() bool { return r.job("q/0/1").State == tierqv1.JobState_JOB_STATE_FINISHED })
+		assert.EqualValues(t, 1, runs.Load())
+	})
 }
 
 func TestAStuckHandlerKeepsItsKey(t *testing.T) { fleettest.Run(t, testAStuckHandlerKeepsItsKey) }

@@ -38,19 +38,24 @@ type Worker struct {
 	// minute; below 0 there is no limit.
 	//
 	// A handler that still runs 1 s after its context has ended is stuck. The worker logs that, fails the job, and
-	// gives the handler's place to the next job. Until the handler returns, this client runs neither that job again
-	// nor, in a queue with key order, another job of its key. The handler also counts against the group's
-	// MaxInFlightPerKey. Run stops with ErrStuck if a job has waited DrainTimeout for stuck handlers of its key.
+	// gives the handler's place to the next job. If the handler returns nil later, the job is finished after all. Until
+	// the handler returns, this client runs neither that job again nor, in a queue with key order, another job of its
+	// key. The handler also counts against the group's MaxInFlightPerKey. Run stops with ErrStuck if a job has waited
+	// DrainTimeout for stuck handlers of its key.
 	Timeout time.Duration
 	// MaxStuck is the number of stuck handlers at which Run stops with ErrStuck. Defaults to 10, or to twice the
 	// concurrency if that is more.
 	MaxStuck int
-	// UnknownKindDelay is the pause before a job of an unknown kind comes again. Each such delivery counts as an
-	// attempt. Defaults to 1 minute, so that a group's five attempts outlast a deploy.
+	// UnknownKindDelay is the pause before a job of an unknown kind comes again. Such a delivery uses no attempt.
+	// Defaults to 5 s.
 	UnknownKindDelay time.Duration
+	// UnknownKindTimeout is how long a job may wait for a worker that knows its kind, before it becomes a dead letter.
+	// Defaults to 24 h.
+	UnknownKindTimeout time.Duration
 
 	// Consume has Concurrency, which defaults to 1, and the other options of the consumer. DrainTimeout defaults to
 	// 25 s here, so that unfinished jobs are given back within the 30 s that Kubernetes waits for a process.
+	// StopGrace defaults to 250 ms here; below 0 there is none.
 	Consume client.ConsumeOptions
 	// Logger hears of failed jobs, panics and stuck handlers. Defaults to slog.Default().
 	Logger *slog.Logger
@@ -59,7 +64,9 @@ type Worker struct {
 func (w *Worker) ensureDefaults() {
 	w.Timeout = cmp.Or(w.Timeout, time.Minute)
 	w.MaxStuck = cmp.Or(w.MaxStuck, max(10, 2*w.Consume.Concurrency))
-	w.UnknownKindDelay = cmp.Or(w.UnknownKindDelay, time.Minute)
+	w.UnknownKindDelay = cmp.Or(w.UnknownKindDelay, 5*time.Second)
+	w.UnknownKindTimeout = cmp.Or(w.UnknownKindTimeout, 24*time.Hour)
+	w.Consume.StopGrace = cmp.Or(w.Consume.StopGrace, 250*time.Millisecond)
 	w.Consume.DrainTimeout = cmp.Or(w.Consume.DrainTimeout, 25*time.Second)
 	w.Logger = cmp.Or(w.Logger, slog.Default())
 }
@@ -94,6 +101,7 @@ func (w Worker) Validate() error {
 		value int64
 	}{
 		{"MaxStuck", int64(w.MaxStuck)}, {"UnknownKindDelay", int64(w.UnknownKindDelay)},
+		{"UnknownKindTimeout", int64(w.UnknownKindTimeout)},
 		{"Consume.Concurrency", int64(w.Consume.Concurrency)}, {"Consume.DrainTimeout", int64(w.Consume.DrainTimeout)},
 	} {
 		if field.value < 0 {
@@ -116,7 +124,8 @@ func (w Worker) Kinds() []string {
 }
 
 // Run runs jobs until ctx ends, and then stops gracefully: no further job starts, and running handlers have
-// DrainTimeout to finish. After that their contexts end, and their jobs go back without costing an attempt.
+// DrainTimeout to finish, as do stuck ones. After that their contexts end. A job that fails or is interrupted during
+// the stop goes back without using an attempt.
 //
 // Run returns nil if ctx ended it. Other results are the errors of Validate and [client.Client.Consume], and an error
 // that wraps ErrStuck. Run waits for a fleet that cannot be reached, with warnings in the log of c, and does not
@@ -131,28 +140,41 @@ func (w Worker) Run(ctx context.Context, c *client.Client) error {
 	w.ensureDefaults()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := newRun(w, c, ctx.Done(), stop)
+	r := newRun(ctx, w, c, stop)
 	handler := r.handle
 	for i, wrap := range slices.Backward(w.Middleware) {
 		if handler = wrap(handler); handler == nil {
 			return code.New(code.InvalidArgument, "Worker.Middleware[%d] returned nil: return a handler", i)
 		}
 	}
-	err := c.Consume(ctx, w.Queue, w.Group, r.logFailures(handler), w.Consume)
-	if cause := context.Cause(ctx); err == nil && errors.Is(cause, ErrStuck) {
+	drainEnds := make(chan time.Time, 1)
+	defer context.AfterFunc(ctx, func() { drainEnds <- time.Now().Add(w.Consume.DrainTimeout) })()
+	if err := c.Consume(ctx, w.Queue, w.Group, r.report(handler), w.Consume); err != nil {
+		return err
+	}
+	if cause := context.Cause(ctx); errors.Is(cause, ErrStuck) {
 		return cause
 	}
-	return err
+	r.awaitStuck(<-drainEnds)
+	return nil
 }
 
+// sameStop is the time in which a repeated signal is the same stop. A launcher such as timeout(1) passes on a signal
+// that the whole process group has got already.
+const sameStop = time.Second
+
 // RunUntilSignal is the whole life of a worker's process. It makes a client, calls Run until SIGINT or SIGTERM, and
-// closes the client. A second signal ends the process at once. If only one of Worker.Logger and o.Slog is set, it
-// serves as both. If neither is set, both are slog.Default().
+// closes the client. A second signal, at least 1 s later, ends the process at once. If only one of Worker.Logger and
+// o.Slog is set, it serves as both. If neither is set, both are slog.Default().
 func (w Worker) RunUntilSignal(o client.Options) error {
 	w.Logger, o.Slog = cmp.Or(w.Logger, o.Slog), cmp.Or(o.Slog, w.Logger, slog.Default())
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	context.AfterFunc(ctx, stop)
+	ctx, restore := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	unwatch := context.AfterFunc(ctx, func() { time.AfterFunc(sameStop, restore) })
+	defer func() {
+		if unwatch() { // After a signal, its repeat must not kill the process even if the stop is over sooner.
+			restore()
+		}
+	}()
 	c, err := client.New(o)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
 	"github.com/tierq/tierq/queue/code"
@@ -91,6 +92,13 @@ func (r *rig) awaitDead(n int) map[string]string {
 	return reasons
 }
 
+func (r *rig) job(id string) *tierqv1.Job {
+	r.t.Helper()
+	res, err := r.Client.GetJob(r.t.Context(), id)
+	require.NoError(r.t, err)
+	return res.Job
+}
+
 func next[T any](t *testing.T, from <-chan T) T {
 	t.Helper()
 	select {
@@ -109,12 +117,13 @@ func TestBadWorkersAreRefusedAtOnce(t *testing.T) {
 	err := jobs.Worker{
 		Routes:     []jobs.Route{task.Handle(nothing), task.Handle(nil), jobs.Kind[string]("").Handle(nothing)},
 		Middleware: []jobs.Middleware{nil}, MaxStuck: -1, Consume: client.ConsumeOptions{Concurrency: -1},
+		UnknownKindTimeout: -1,
 	}.RunUntilSignal(client.Options{Addrs: nodetest.New(t).Addrs})
 	assert.True(t, code.Is(err, code.InvalidArgument))
 	for _, text := range []string{
 		"Worker.Queue is empty", `Routes[1]: the kind "task" has a route already`, "Routes[1]: the handler is nil",
 		`Routes[2]: the kind "" is not a valid name`,
-		"Middleware[0] is nil", "MaxStuck is below 0", "Concurrency is below 0",
+		"Middleware[0] is nil", "MaxStuck is below 0", "Concurrency is below 0", "UnknownKindTimeout is below 0",
 	} {
 		assert.ErrorContains(t, err, text)
 	}
@@ -157,6 +166,13 @@ func testReasonsOfDeadLetters(t *testing.T) {
 		"17":   "the payload does not decode: json: cannot unmarshal number into Go value of type string",
 	}, r.awaitDead(6))
 	r.awaitLog("worker_test.go") // the panic's stack
+
+	for _, payload := range []string{"fails", "panics"} { // The history names the program's function, not the worker's.
+		at, err := task.Enqueue(t.Context(), jobs.Queue{Client: r.Client, Name: "q"}, payload)
+		require.NoError(t, err)
+		r.WaitIdle("q", "")
+		assert.Regexp(t, `\n\n.*testReasonsOfDeadLetters.func1\n\t\S+/worker_test.go:\d+`, r.job(at.ID()).History[0].Detail)
+	}
 }
 
 func TestAnUnknownKindOutlastsADeploy(t *testing.T) {
@@ -174,7 +190,7 @@ func testAnUnknownKindOutlastsADeploy(t *testing.T) {
 	// A bad payload gets no second attempt.
 	assert.Contains(t, r.awaitDead(1)["{"], "the payload does not decode: line 1, column 2: the text ends too early")
 	r.awaitLog("unknown kind")
-	for range 3 {
+	for range 8 {
 		r.Advance(61 * time.Second)
 		r.WaitIdle("q", "")
 	}
@@ -186,8 +202,46 @@ func testAnUnknownKindOutlastsADeploy(t *testing.T) {
 	}})
 	r.Advance(61 * time.Second)
 	job := next(t, ran)
-	assert.EqualValues(t, 5, job.Attempt)
-	assert.Equal(t, `again after 1m0s: unknown kind "new"`, job.LastFailure)
+	assert.EqualValues(t, 1, job.Attempt)
+}
+
+func TestAnUnknownKindDiesAfterItsTimeout(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		r := newRig(t, client.QueueSpec{}, client.GroupSpec{})
+		r.enqueue("new", "", "x")
+		r.start(jobs.Worker{Routes: []jobs.Route{task.Handle(nothing)}, UnknownKindTimeout: time.Minute})
+		r.WaitIdle("q", "")
+		r.awaitDead(0)
+		r.Advance(2 * time.Minute)
+		assert.Contains(t, r.awaitDead(1)["x"], `unknown kind "new"`)
+	})
+}
+
+func TestAFailureDuringAStopIsARelease(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1})
+		r.enqueue(task, "", "fails", "panics", "rejects")
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Add(3)
+		go func() { running.Wait(); stop() }()
+		w := jobs.Worker{
+			Queue: "q", Consume: client.ConsumeOptions{Concurrency: 3}, Logger: slog.New(slog.NewTextHandler(r, nil)),
+			Routes: []jobs.Route{task.Handle(func(_ context.Context, job jobs.Job[string]) error {
+				running.Done()
+				switch <-ctx.Done(); job.Payload {
+				case "panics":
+					panic("boom")
+				case "rejects":
+					return &client.Reject{Reason: "bad"}
+				}
+				return errors.New("signal: terminated")
+			})},
+		}
+		require.NoError(t, w.Run(ctx, r.Client))
+		assert.Equal(t, map[string]string{"rejects": "bad"}, r.awaitDead(1))
+		assert.Equal(t, 1, strings.Count(r.logged(), "a job has failed"))
+	})
 }
 
 func TestMiddlewareRunsInOrder(t *testing.T) { fleettest.Run(t, testMiddlewareRunsInOrder) }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/outcome"
 	"github.com/tierq/tierq/queue/client/metrics"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -57,6 +58,8 @@ func TestOutcomes(t *testing.T) {
 		{t.Context(), errors.New("busy"), "nack"}, {stopped, &client.NackAfter{}, "nack"},
 		{t.Context(), fmt.Errorf("wrapped: %w", &client.Reject{}), "reject"},
 		{t.Context(), client.ErrRelease, "release"}, {stopped, context.Canceled, "interrupted"},
+		{t.Context(), &client.Unhandled{}, "release"}, {t.Context(), client.ErrAbandon, "interrupted"},
+		{t.Context(), outcome.ErrStopping, "interrupted"},
 	} {
 		w := metrics.New("mail")
 		assert.Equal(t, c.err, w.Wrap(returning(c.err))(c.ctx, delivery("mail")))

@@ -68,11 +68,11 @@ func testEveryAttemptLinksToThePublish(t *testing.T) {
 				defer h.Go(func(ctx context.Context) error { return w.Run(ctx, c) })()
 				ended := func() bool { return len(spans.GetSpans()) == total }
 				require.Eventually(t, ended, time.Minute, time.Millisecond)
+				h.WaitIdle(queue, group) // A failure just before the stop would use no attempt.
 			}
 			work(name, "copied", 2)
 			work(dead, "", 3)
 			work(name, "redriven", 5)
-			h.WaitIdle(name, "redriven")
 			_, _, err := c.RedriveDeadLetters(ctx, name, "redriven")
 			require.NoError(t, err)
 			work(name, "redriven", 6)

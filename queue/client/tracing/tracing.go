@@ -25,6 +25,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/failure"
 	"github.com/tierq/tierq/queue/client/internal/outcome"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
@@ -71,7 +72,7 @@ func (t Tracer) Inject(ctx context.Context, m *client.Message) {
 }
 
 // Wrap returns a handler that runs next in a span. An error or a panic marks the span as failed. A
-// client.ErrRelease does not, nor does an error after a stop or a lost lease has interrupted the handler.
+// release does not, nor does an error after a stop or a lost lease has interrupted the handler.
 func (t Tracer) Wrap(next client.Handler) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		// A span around Consume is not the publish.
@@ -100,7 +101,7 @@ var errNoReturn = errors.New("the handler did not return")
 
 // errorType names the kind of a failure with few distinct values: the first type that fmt.Errorf has not made.
 func errorType(err error) string {
-	if err == errNoReturn {
+	if _, crashed := errors.AsType[*failure.Crash](err); crashed || err == errNoReturn {
 		return "panic"
 	}
 	name := fmt.Sprintf("%T", err)
@@ -134,7 +135,7 @@ func attributesOf(d *client.Delivery) []attribute.KeyValue {
 		attribute.String("messaging.destination.name", d.Queue),
 		attribute.String("messaging.destination.partition.id", strconv.FormatUint(uint64(d.Partition), 10)),
 		attribute.String("messaging.consumer.group.name", d.Group),
-		attribute.String("messaging.message.id", fmt.Sprintf("%s/%d/%d", d.Queue, d.Partition, d.Address)),
+		attribute.String("messaging.message.id", d.ID()),
 		attribute.Int64("messaging.tierq.attempt", int64(d.Attempt)),
 		attribute.Int64("messaging.tierq.waited_ms", max(time.Since(d.Published).Milliseconds(), 0)),
 	}

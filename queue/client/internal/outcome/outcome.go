@@ -4,6 +4,7 @@ package outcome
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/tierq/tierq/queue/client"
@@ -17,22 +18,28 @@ const (
 	Nack    Outcome = "nack"
 	Reject  Outcome = "reject"
 	Release Outcome = "release"
-	// Interrupted is an error after a stop or a lost lease has ended the handler's context.
+	// Interrupted is an error during a stop or after a lost lease, or work that was lost in another process's crash.
 	Interrupted Outcome = "interrupted"
 )
 
 // All lists every outcome.
 var All = []Outcome{Ack, Nack, Reject, Release, Interrupted}
 
+// ErrStopping is wrapped around the error of a job that has failed while its worker stops.
+var ErrStopping = fmt.Errorf("%w, because the worker stops", client.ErrRelease)
+
 // Of returns the outcome of a handler that was called with ctx, and has returned err.
 func Of(ctx context.Context, err error) Outcome {
 	_, rejected := errors.AsType[*client.Reject](err)
 	_, putOff := errors.AsType[*client.NackAfter](err)
 	_, held := errors.AsType[*client.Hold](err)
+	_, unhandled := errors.AsType[*client.Unhandled](err)
 	switch {
 	case err == nil:
 		return Ack
-	case held, errors.Is(err, client.ErrRelease):
+	case errors.Is(err, ErrStopping), errors.Is(err, client.ErrAbandon):
+		return Interrupted
+	case held, unhandled, errors.Is(err, client.ErrRelease):
 		return Release
 	case rejected:
 		return Reject
