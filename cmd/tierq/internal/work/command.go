@@ -20,6 +20,8 @@ import (
 const (
 	exitReject = 65 // EX_DATAERR of sysexits.h
 	exitHold   = 75 // EX_TEMPFAIL
+	// A shell exits with these if it cannot run, or cannot find, a program.
+	exitNotExecutable, exitNotFound = 126, 127
 
 	// killGrace is the time from SIGTERM, or from the command's exit, to the SIGKILL of its process group.
 	killGrace = 2 * time.Second
@@ -77,7 +79,12 @@ func (c *Command) run(ctx context.Context, d *client.Delivery) error {
 	case status == exitHold:
 		return &client.Hold{Delay: c.HoldFor, Scope: holdScope(d)}
 	case status == exitReject:
-		return &client.Reject{Reason: stderr.failure(cmd.ProcessState.String()).Error()}
+		f := stderr.failure(cmd.ProcessState.String())
+		return &rejection{f.Error(), f.detail}
+	case status == exitNotExecutable || status == exitNotFound:
+		f := stderr.failure(cmd.ProcessState.String())
+		f.advice = "check the names and permissions of the programs that the command runs"
+		return f
 	}
 	return stderr.failure(cmd.ProcessState.String())
 }
@@ -94,7 +101,7 @@ func environment(d *client.Delivery) []string {
 	return env
 }
 
-// tail passes output on, and keeps its last KiB.
+// tail passes output on, and keeps its end.
 type tail struct {
 	w    io.Writer
 	last []byte
@@ -102,7 +109,7 @@ type tail struct {
 
 func (t *tail) Write(p []byte) (int, error) {
 	t.last = append(t.last, p...)
-	t.last = slices.Delete(t.last, 0, max(len(t.last)-1<<10, 0))
+	t.last = slices.Delete(t.last, 0, max(len(t.last)-maxDetailBytes, 0))
 	_, _ = t.w.Write(p) // A full disk under the log must not fail the job.
 	return len(p), nil
 }
@@ -110,5 +117,5 @@ func (t *tail) Write(p []byte) (int, error) {
 // failure adds to what as much of the output's end as a reason can hold.
 func (t *tail) failure(what string) *failure {
 	text, room := oneLine(string(t.last)), max(maxReasonBytes-len(what+": "), 0)
-	return &failure{what: what, output: oneLine(text[max(len(text)-room, 0):])}
+	return &failure{what: what, output: oneLine(text[max(len(text)-room, 0):]), detail: string(t.last)}
 }

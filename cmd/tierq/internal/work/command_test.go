@@ -28,6 +28,12 @@ func TestExitStatuses(t *testing.T) {
 	}
 }
 
+func TestTheDetailIsTheEndOfStderr(t *testing.T) {
+	f := shell("printf '%0100000d\\nend\\n' 0 >&2; exit 127", io.Discard).run(t.Context(), someJob()).(*failure)
+	require.Equal(t, strings.Repeat("0", 8<<10-5)+"\nend\n", f.detail)
+	require.NotEmpty(t, f.advice)
+}
+
 func TestACommandGetsTheBodyByteForByte(t *testing.T) {
 	for _, script := range []string{"cat", "cat >&2"} {
 		var out output
@@ -50,7 +56,7 @@ func TestACommandGetsTheFactsButNoToken(t *testing.T) {
 	require.NoError(t, shell("env", &out).run(t.Context(), someJob("kind", "a b")))
 	require.ElementsMatch(t, []string{
 		"TIERQ_JOB_ID=q/2/17", "TIERQ_JOB_ATTEMPT=3", "TIERQ_JOB_KEY=a%00%0D%0A%20%C3%A9%25%2B", "TIERQ_JOB_KIND=a%20b",
-		`TIERQ_JOB_HEADERS={"kind":"a%20b"}`, "TIERQ_TENANT=inherited",
+		`TIERQ_JOB_HEADERS={"kind":"a%20b"}`, "TIERQ_TENANT=inherited", "TIERQ_JOB_IDEMPOTENCY_KEY=q/2/17@1234",
 	}, regexp.MustCompile(`(?m)^TIERQ_(JOB|TOKEN|TENANT).*`).FindAllString(out.String(), -1))
 }
 

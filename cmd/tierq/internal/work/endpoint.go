@@ -140,28 +140,40 @@ func outcomeOf(req *http.Request, res *http.Response, d *client.Delivery) error 
 		}
 		return nil
 	case status/100 == 4 && len(reject) > 0:
-		return &client.Reject{Reason: cmp.Or(redact(req, reject[0]), what)}
+		return &rejection{cmp.Or(oneLine(redact(req, reject[0])), what), refusal(req, res, what).detail}
 	case status == http.StatusTooManyRequests && after != "":
 		return jobs.RetryAfter(after, holdScope(d))
 	case status == http.StatusServiceUnavailable:
-		return &downError{errors.New(what + " for job " + jobID(d)), unavailableDelay(d)}
+		return &downError{errors.New(what + " for job " + d.ID()), downDelay(d)}
 	}
-	body, _ := io.ReadAll(io.LimitReader(res.Body, maxHeadBytes)) // A part of the body is still a reason.
-	return &failure{what: what, output: redact(req, string(body))}
+	return refusal(req, res, what)
 }
 
-// unavailableDelay is the backoff of a job that has got a 503. Retries are delivered before new jobs, so without a
-// growing delay a few jobs that always get a 503 would keep the runner paused.
-func unavailableDelay(d *client.Delivery) time.Duration {
-	if d.FirstDelivered.IsZero() {
-		return time.Second
+// refusal reads the start of a response that is no success.
+func refusal(req *http.Request, res *http.Response, what string) *failure {
+	body, _ := io.ReadAll(io.LimitReader(res.Body, maxHeadBytes)) // A part of the body is still a reason.
+	text := redact(req, string(body))
+	detail := text[:min(len(text), maxDetailBytes)]
+	return &failure{what: what, output: oneLine(text), detail: detail, advice: adviceOn(res.StatusCode)}
+}
+
+// adviceOn returns what to check if a status may come from a wrong set-up, and otherwise "".
+func adviceOn(status int) string {
+	switch {
+	case status/100 == 3:
+		return "the runner follows no redirect: check the scheme, path and final slash of --url"
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		return "check the credentials in --header-file or --url"
+	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
+		return "check that the path of --url takes a POST"
 	}
-	return min(max(time.Since(d.FirstDelivered)/4, time.Second), time.Hour)
+	return ""
 }
 
 func broken(req *http.Request, err error) *failure {
 	if cause := context.Cause(req.Context()); cause != nil {
 		return &failure{what: cause.Error()}
 	}
-	return &failure{what: "no complete response", output: redact(req, err.Error())}
+	text := redact(req, err.Error())
+	return &failure{what: "no complete response", output: oneLine(text), detail: text, cut: true}
 }

@@ -21,6 +21,7 @@ const someTrace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 func someJob(headers ...string) *client.Delivery {
 	d := &client.Delivery{
 		Queue: "q", Partition: 2, Address: 17, Attempt: 3, Key: []byte("a\x00\r\n é%+"), Body: []byte("\x00\xff\r\n"),
+		Published: time.UnixMilli(1234),
 	}
 	for i := 0; i < len(headers); i += 2 {
 		d.Headers = append(d.Headers, client.Header{Name: headers[i], Value: []byte(headers[i+1])})
@@ -97,7 +98,8 @@ func TestARequestHasTheBodyAndTheFacts(t *testing.T) {
 			"Content-Length": {"4"}, "Content-Type": {"application/json"}, "User-Agent": {"tierq-work"},
 			"Tierq-Job-Id": {"q/2/17"}, "Tierq-Job-Attempt": {"3"}, "Tierq-Job-Kind": {"mail:new"},
 			"Tierq-Job-Key": {"a%00%0D%0A%20%C3%A9%25%2B"}, "Traceparent": {someTrace},
-			"Tierq-Job-Headers": {`{"%C3%A9":"\"%FF%0A","kind":"mail:new","traceparent":"` + someTrace + `"}`},
+			"Tierq-Job-Idempotency-Key": {"q/2/17@1234"},
+			"Tierq-Job-Headers":         {`{"%C3%A9":"\"%FF%0A","kind":"mail:new","traceparent":"` + someTrace + `"}`},
 		}, r.Header)
 
 		r = post(someJob("kind", strings.Repeat("k", 4096), "traceparent", someTrace+"\n"))

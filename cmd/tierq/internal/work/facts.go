@@ -12,17 +12,14 @@ import (
 // maxHeadersBytes keeps a request's head below the 8 KiB that many servers allow.
 const maxHeadersBytes = 4 << 10
 
-func jobID(d *client.Delivery) string {
-	return fmt.Sprintf("%s/%d/%d", d.Queue, d.Partition, d.Address)
-}
-
 // factsOf returns what a target is told of a job, by the names of HTTP headers. All values are printable ASCII.
 func factsOf(d *client.Delivery) map[string]string {
 	facts := map[string]string{
-		"Tierq-Job-Id":      jobID(d),
-		"Tierq-Job-Attempt": fmt.Sprint(d.Attempt),
-		"Tierq-Job-Key":     percentEncode(string(d.Key)),
-		"Tierq-Job-Kind":    "",
+		"Tierq-Job-Id":              d.ID(),
+		"Tierq-Job-Idempotency-Key": d.IdempotencyKey(),
+		"Tierq-Job-Attempt":         fmt.Sprint(d.Attempt),
+		"Tierq-Job-Key":             percentEncode(string(d.Key)),
+		"Tierq-Job-Kind":            "",
 	}
 	if kind := d.Header(jobs.KindHeader); len(kind) <= jobs.MaxKindBytes {
 		facts["Tierq-Job-Kind"] = percentEncode(kind)

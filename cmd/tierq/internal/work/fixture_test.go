@@ -19,6 +19,7 @@ import (
 	"github.com/tierq/tierq/internal/memnet"
 	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/nodetest"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/metrics"
 )
@@ -187,6 +188,12 @@ func (f *fixture) dead() (reasons []string) {
 		reasons = append(reasons, letter.Reason)
 	}
 	return reasons
+}
+
+func (f *fixture) job(id string) *tierqv1.Job {
+	res, err := f.Client.GetJob(f.t.Context(), id)
+	require.NoError(f.t, err)
+	return res.Job
 }
 
 func (f *fixture) leased() uint64 {

@@ -25,7 +25,7 @@ func (e *Endpoint) probe(ctx context.Context) error {
 	req := e.request(ctx, http.MethodGet, e.ready, nil)
 	res, err := e.transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("--ready-url: %.200s", redact(req, err.Error()))
+		return fmt.Errorf("--ready-url: %.200s", oneLine(redact(req, err.Error())))
 	}
 	defer res.Body.Close()
 	if res.StatusCode/100 != 2 {

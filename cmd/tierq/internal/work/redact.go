@@ -10,8 +10,8 @@ import (
 // minSecretBytes keeps words such as "jobs" and "Bearer" in a reason.
 const minSecretBytes = 8
 
-// redact returns a response's text as one line, without what may be a secret of the request. Error pages often quote
-// the URL or a header, and every consumer of the queue can read a reason.
+// redact returns a response's text without what may be a secret of the request. Error pages often quote the URL or a
+// header, and every consumer of the queue can read a job's history.
 func redact(req *http.Request, text string) string {
 	password, _ := req.URL.User.Password()
 	secrets := []string{req.URL.User.Username(), password}
@@ -31,5 +31,5 @@ func redact(req *http.Request, text string) string {
 			text = strings.ReplaceAll(text, secret, "[redacted]")
 		}
 	}
-	return oneLine(text)
+	return text
 }

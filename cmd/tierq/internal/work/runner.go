@@ -25,6 +25,9 @@ const MaxConcurrency = 1000
 const (
 	// signalGrace is how long a failed job waits for a stop, because the application may have got its signal first.
 	signalGrace = 250 * time.Millisecond
+	// resultGrace is how long a job goes on after its lease is lost. A runner that was frozen learns of that loss and
+	// of the job's success at the same time, and the success must win.
+	resultGrace = 250 * time.Millisecond
 	// settleGrace is how long a runner waits for the hosts after it has ended its last jobs.
 	settleGrace = 2500 * time.Millisecond
 	// The time between two probes grows from minPause to maxPause.
@@ -55,7 +58,9 @@ type run struct {
 	jobs      context.Context // ends after the drain
 	places    chan struct{}   // one element for each running job
 	consumers sync.WaitGroup
-	answered  atomic.Bool // the target has taken a job since the last pause
+	answered  atomic.Bool               // the target has taken a job since the last pause
+	proven    atomic.Bool               // the target has finished or rejected a job, so its set-up is right
+	lastCut   atomic.Pointer[time.Time] // when a job's connection last broke
 }
 
 // Run works until ctx ends, then drains and returns nil. It waits for a fleet or a target that is down. It returns an
@@ -115,7 +120,7 @@ func (r *run) consume() error {
 	return context.Cause(receiving)
 }
 
-// admit runs next in a free place, with a context that also ends after the drain.
+// admit runs next in a free place, with a context that ends after the drain, or soon after the lease is lost.
 func (r *run) admit(receiving context.Context, next client.Handler) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		select {
@@ -127,10 +132,10 @@ func (r *run) admit(receiving context.Context, next client.Handler) client.Handl
 		if receiving.Err() != nil || ctx.Err() != nil {
 			return client.ErrRelease
 		}
-		ctx, cancel := context.WithCancel(ctx)
+		running, cancel := context.WithCancel(r.jobs)
 		defer cancel()
-		defer context.AfterFunc(r.jobs, cancel)()
-		return next(ctx, d)
+		defer context.AfterFunc(ctx, func() { time.AfterFunc(resultGrace, cancel) })()
+		return next(running, d)
 	}
 }
 
@@ -148,12 +153,19 @@ func (r *run) handle(ctx context.Context, d *client.Delivery, pause context.Canc
 		r.stop(e)
 		return client.ErrRelease
 	case *downError:
-		pause(e)
-		return &client.Hold{Delay: e.delay}
+		return putOff(e, pause)
 	case *failure:
+		if e.advice != "" && !r.proven.Load() {
+			wrong := fmt.Errorf("%s, and no job has succeeded yet: %s", e.what, e.advice)
+			return putOff(&downError{wrong, downDelay(d)}, pause)
+		}
 		return r.failed(d, e, pause)
-	case *client.Reject:
-		r.Log.Warn("a job was rejected", "job", jobID(d), "attempt", d.Attempt)
+	case *rejection:
+		r.proven.Store(true)
+		r.Log.Warn("a job was rejected", "job", d.ID(), "attempt", d.Attempt)
+		result = client.WithDetail(&client.Reject{Reason: e.reason}, e.detail)
+	case nil:
+		r.proven.Store(true)
 	}
 	if !r.answered.Swap(true) {
 		r.Log.Info("the application is taking jobs")
@@ -161,18 +173,37 @@ func (r *run) handle(ctx context.Context, d *client.Delivery, pause context.Canc
 	return result
 }
 
-// failed settles a failure. The job uses an attempt even if the target is now down, since the job may be the cause.
+// putOff pauses the runner, and returns the error for a job that the target has not taken.
+func putOff(down *downError, pause context.CancelCauseFunc) error {
+	pause(down)
+	return &client.Unhandled{Reason: "the target is down: " + down.Error(), Delay: down.delay}
+}
+
+// failed settles a failure. If the application has crashed, any of the jobs in flight may be the cause. Their leases
+// then run out, so that the hosts find the culprit as they do after a worker's crash.
 func (r *run) failed(d *client.Delivery, f *failure, pause context.CancelCauseFunc) error {
 	began := time.Now()
-	if down := r.Target.probe(r.serving); down != nil {
+	var cutBefore *time.Time
+	if f.cut {
+		cutBefore = r.lastCut.Swap(&began)
+	}
+	down := r.Target.probe(r.serving)
+	if down != nil {
 		pause(down)
 	}
 	sleep(r.serving, signalGrace-time.Since(began))
-	if r.serving.Err() != nil {
+	// A port may stay open through a crash, as under a supervisor of several processes. Connections that break together
+	// show that crash.
+	together := f.cut && (r.lastCut.Load() != &began || cutBefore != nil && began.Sub(*cutBefore) < signalGrace)
+	switch {
+	case r.serving.Err() != nil:
 		return client.ErrRelease
+	case down != nil || together:
+		r.Log.Warn("a job was lost with the application", "job", d.ID(), "attempt", d.Attempt, "error", f.what)
+		return client.ErrAbandon
 	}
-	r.Log.Warn("a job has failed", "job", jobID(d), "attempt", d.Attempt, "error", f.what)
-	return f
+	r.Log.Warn("a job has failed", "job", d.ID(), "attempt", d.Attempt, "error", f.what)
+	return client.WithDetail(f, f.detail)
 }
 
 // drain waits until all jobs are settled, and interrupts the jobs that take too long.

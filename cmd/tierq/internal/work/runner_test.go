@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -59,16 +60,82 @@ func TestAPausedRunnerLeavesTheGroupToOthers(t *testing.T) {
 	}
 }
 
-func TestACrashCostsOnlyTheRequestsInFlight(t *testing.T) {
+func TestACrashKillsOnlyTheJobThatCausesIt(t *testing.T) {
+	for _, portStaysOpen := range []bool{false, true} {
+		onFakeClock(t, func(t *testing.T) {
+			var crash atomic.Pointer[chan struct{}]
+			crash.Store(new(make(chan struct{})))
+			var app *application
+			app = newApplication(t, func(_ http.ResponseWriter, _ *http.Request, body string) {
+				crashed := *crash.Load()
+				if body == "poison" {
+					time.Sleep(time.Second)
+					close(*crash.Swap(new(make(chan struct{}))))
+					if !portStaysOpen {
+						app.kill()
+						time.AfterFunc(time.Second/2, app.start)
+					}
+				}
+				select {
+				case <-crashed:
+					panic(http.ErrAbortHandler)
+				case <-time.After(2 * time.Second):
+				}
+			})
+			f := newFixture(t)
+			f.send(append(numbered("job", 7), "poison")...)
+			f.work(f.runner(app.endpoint(), 8))
+			time.Sleep(5 * time.Minute)
+			f.WaitIdle("q", "g")
+			require.Len(t, f.dead(), 1)
+			require.Equal(t, tierqv1.JobState_JOB_STATE_DEAD, f.job("q/0/8").State)
+			require.LessOrEqual(t, app.starts("poison"), 4)
+		})
+	}
+}
+
+func TestAJobThatMeetsNoApplicationKeepsItsToken(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		app := newApplication(t, succeed)
+		group := client.GroupSpec{RatePerKey: client.Rate{Count: 1, Period: 24 * time.Hour}}
+		f := fixtureOn(t, nodetest.New(t), client.QueueSpec{}, group)
+		f.work(f.runner(app.endpoint(), 16))
+		time.Sleep(time.Second)
+		app.kill()
+		for _, key := range numbered("key", 50) {
+			f.sendWithKey(key, key)
+		}
+		time.Sleep(time.Second)
+		require.Contains(t, f.job("q/0/1").History[0].Reason, "the target is down: ")
+		app.start()
+		time.Sleep(5 * time.Second)
+		require.Equal(t, 50, app.starts(numbered("key", 50)...))
+	})
+}
+
+func TestAWrongTargetCountsAsDown(t *testing.T) {
+	for status, advice := range map[int]string{308: "final slash", 401: "credentials", 405: "takes a POST"} {
+		onFakeClock(t, func(t *testing.T) {
+			app, f := newApplication(t, obey), newFixture(t)
+			jobs := numbered(fmt.Sprint("0s ", status, " "), 100)
+			f.send(jobs...)
+			f.work(f.runner(app.endpoint(), 2))
+			time.Sleep(time.Minute)
+			require.Empty(t, f.dead())
+			require.Less(t, app.starts(jobs...), 60*2*5, "five requests a second for each place")
+			require.Regexp(t, fmt.Sprint("status ", status, ".*", advice), f.log.String())
+		})
+	}
+}
+
+func TestABadFirstJobLetsOthersPassAndThenFails(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		app, f := newApplication(t, obey), newFixture(t)
-		f.send("1m", "2m", "a", "b", "c")
-		f.work(f.runner(app.endpoint(), 2))
-		app.await("1m", "2m")
-		app.kill()
-		time.Sleep(5 * time.Second)
-		require.Len(t, f.dead(), 2)
-		require.ElementsMatch(t, []string{"a", "b", "c"}, f.ready())
+		f.send(append([]string{"0s 404"}, numbered("job", 50)...)...)
+		f.work(f.runner(app.endpoint(), 1))
+		time.Sleep(3 * time.Second)
+		require.Equal(t, 50, app.starts(numbered("job", 50)...))
+		require.Equal(t, []string{"status 404"}, f.dead())
 	})
 }
 
@@ -255,7 +322,7 @@ func TestAnUnknownGroupEndsTheRunner(t *testing.T) {
 func TestSecretsStayOutOfLogsAndReasons(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		app, f := newApplication(t, func(w http.ResponseWriter, r *http.Request, body string) {
-			w.WriteHeader(http.StatusNotFound)
+			w.WriteHeader(http.StatusBadRequest)
 			fmt.Fprintln(w, r.URL, r.FormValue("t"), r.Header.Get("Authorization"), r.Header.Get("X-Key"), body)
 		}), newFixture(t)
 		f.work(f.runner(endpointOf(t, EndpointOptions{
@@ -264,12 +331,13 @@ func TestSecretsStayOutOfLogsAndReasons(t *testing.T) {
 		}), 1))
 		f.send("payload")
 		f.WaitIdle("q", "g")
-		want := strings.ReplaceAll("status 404: /jobs/*?t=* * Basic * * payload", "*", "[redacted]")
+		want := strings.ReplaceAll("status 400: /jobs/*?t=* * Basic * * payload", "*", "[redacted]")
 		require.Equal(t, []string{want}, f.dead())
+		require.Equal(t, strings.TrimPrefix(want, "status 400: ")+"\n", f.job("q/0/1").History[0].Detail)
 		app.kill()
 		f.send("payload")
 		fleettest.Await(t, func() bool { return strings.Contains(f.log.String(), "unavailable") })
-		require.Contains(t, f.log.String(), "status 404")
+		require.Contains(t, f.log.String(), "status 400")
 		require.NotRegexp(t, "secret|payload", f.log.String())
 	})
 }

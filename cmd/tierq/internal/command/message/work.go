@@ -41,6 +41,8 @@ func workCommand(a *cli.App) *cobra.Command {
 			"without using an attempt, and 4xx with the header Tierq-Reject makes it a dead letter. While the\n" +
 			"application refuses connections or responds with 503, jobs wait in the queue. Any other response is\n" +
 			"a failed attempt.\n\n" +
+			"Until a job has succeeded, answers that point to a wrong set-up use no attempt either: exit status\n" +
+			"126 or 127, a redirect, or status 401, 403, 404 or 405.\n\n" +
 			"After Ctrl-C or SIGTERM, running jobs get --drain to finish. The rest use no attempt.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.runner.Queue = args[0]
