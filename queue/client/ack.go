@@ -125,6 +125,9 @@ func (a *acker) send(js []*job) {
 		ctx, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
 		defer cancel()
 		rs, _ := a.n.settle(ctx, how, receiptsOf(js))
+		if how.ack.LiveLease {
+			a.n.ackFirstsLate(ctx, js, rs)
+		}
 		l.acked(js, rs)
 	}
 	for range taken {

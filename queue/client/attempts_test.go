@@ -89,7 +89,8 @@ func TestSettleCallsWithDetailsAndALateAck(t *testing.T) {
 		requireCode(t, err, code.InvalidArgument, code.EffectNone)
 		_, err = h.Client.ReleaseWith(ctx, "q", "g", client.ReleaseOptions{Reason: "b"}, receiveOne(t, h, "q").Receipt)
 		require.NoError(t, err)
-		_, err = h.Client.RejectWith(ctx, "q", "g", client.Failure{Reason: "c", Detail: "C"}, receiveOne(t, h, "q").Receipt)
+		last := receiveOne(t, h, "q")
+		_, err = h.Client.RejectWith(ctx, "q", "g", client.Failure{Reason: "c", Detail: "C"}, last.Receipt)
 		require.NoError(t, err)
 
 		job := awaitState(t, h, id, tierqv1.JobState_JOB_STATE_DEAD)

@@ -51,7 +51,8 @@ func (b *backlog) pass(j *job, acked bool, now time.Time) (later []*job) {
 		later = b.turns.followers(j)
 	}
 	if next := b.turns.pass(j); next != nil {
-		next.came, next.finished = now, acked && next.Address == j.Address && next.Round == j.Round
+		next.came = now
+		next.finished = (acked || j.ackedLate) && next.Address == j.Address && next.Round == j.Round
 		b.pushLocked(next)
 	}
 	return later

@@ -182,6 +182,8 @@ type job struct {
 	passed  bool      // it has passed its key's turn on before its ack was answered
 	// finished says that an earlier delivery of the message was acked while this one waited for its key's turn.
 	finished bool
+	// ackedLate says that the message is finished although its key batch has failed.
+	ackedLate bool
 	// lingers says that a goroutine of its own settles the message and frees its room, after the handler has gone on.
 	lingers bool
 

@@ -11,7 +11,8 @@ func (p Published) ID() string {
 	return tierqv1.JobID{Queue: p.Queue, Partition: p.Partition, Address: p.Address}.String()
 }
 
-// ID returns the message's id, as [Published.ID] does. A message gets a new id when it moves, as to a dead-letter queue.
+// ID returns the message's id, as [Published.ID] does. A message gets a new id in another queue, and when it
+// comes back from there.
 func (d *Delivery) ID() string {
 	return tierqv1.JobID{Queue: d.Queue, Partition: d.Partition, Address: d.Address}.String()
 }

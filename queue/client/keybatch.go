@@ -1,8 +1,11 @@
 package client
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/tierq/tierq/queue/code"
 )
 
 // keyBatch is the messages of a key that have run one after the other, without waiting for their acks.
@@ -42,6 +45,32 @@ func (n *lane) continueBatch(j *job) {
 	n.mu.Lock() // A response that is being taken may have that message.
 	defer n.mu.Unlock()
 	n.l.backlog.passEarly(j, n.l.c.opts.Clock.Now())
+}
+
+// ackFirstsLate repeats as late acks those of js whose leases were over, and updates their results rs. It takes only
+// the first such message of each key. The home may have delivered that message again, which must not then run after its
+// followers are finished. The rest of the batch therefore comes again.
+func (n *lane) ackFirstsLate(ctx context.Context, js []*job, rs []Settled) {
+	var firsts []int
+	var receipts []string
+	failed := map[orderKey]bool{}
+	for i, r := range rs {
+		if r.Err == nil || failed[js[i].key] {
+			continue
+		}
+		if failed[js[i].key] = js[i].ordered; code.Is(r.Err, code.UnknownDelivery, code.StaleOwner) {
+			firsts, receipts = append(firsts, i), append(receipts, r.Receipt)
+		}
+	}
+	if len(firsts) == 0 {
+		return
+	}
+	again, _ := n.settle(ctx, &settling{kind: "ack", ack: howeverLate}, receipts)
+	for k, r := range again {
+		if i := firsts[k]; r.Err == nil {
+			rs[i], js[i].ackedLate = r, true
+		}
+	}
 }
 
 // dropFailedBatches releases the finished messages that follow a failed ack, and returns the others.

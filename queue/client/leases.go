@@ -63,12 +63,11 @@ func (k *leases) begin(j *job, lost func()) bool {
 	return !j.gone
 }
 
-// drop says that j is done, and reports whether its lease was lost.
-func (k *leases) drop(j *job) (gone bool) {
+// drop says that j is done.
+func (k *leases) drop(j *job) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.held, j)
-	return j.gone
 }
 
 func (k *leases) run(ctx context.Context) {

@@ -51,11 +51,8 @@ func (l *consumer) forget(j *job) {
 func (l *consumer) conclude(ctx context.Context, j *job, end *settling) {
 	switch {
 	case end == nil:
-		if gone := l.leases.drop(j); gone && l.usesKeyBatches() { // The acks of a batch need live leases.
-			l.settle(j, &settling{kind: "ack", ack: howeverLate})
-		} else {
-			j.lane.acks.add(j)
-		}
+		l.leases.drop(j)
+		j.lane.acks.add(j)
 	case end == abandoning:
 		l.linger(j, func() { l.abandon(ctx, j) })
 	case end.excusable && l.o.StopGrace > 0:
@@ -149,7 +146,7 @@ const maxReasonBytes = 255
 // cutText returns the whole characters in the first bytes of s. Protobuf cannot carry a text that is not UTF-8.
 func cutText(s string, bytes int) string { return strings.ToValidUTF8(s[:min(len(s), bytes)], "") }
 
-// settle ends one message by a call of its own. It ignores the consumer's end: what was finished is reported. The later
+// settle ends a message that is not acked. It ignores the consumer's end: what was finished is reported. The later
 // messages of the key go back first, so that no other consumer gets the key while this consumer holds a part of it.
 func (l *consumer) settle(j *job, s *settling) {
 	l.leases.drop(j)
@@ -166,14 +163,13 @@ func (l *consumer) settle(j *job, s *settling) {
 	if s.hold != ScopeMessage {
 		settle = l.settleHold
 	}
-	s.ack.AcrossHomes, s.insists = true, true // A home counts the failure of one lease once.
+	s.ack, s.insists = acrossHomes, true // A home counts the failure of one lease once.
 	rs := settle(ctx, j, s)
 	if len(rs) == 1 && rs[0].Warning != "" {
 		l.warn("the host has changed a delay or a hold", j, zap.String("change", rs[0].Warning))
 	}
 	held = append(held, l.takeHeld(j, s.hold)...)
-	acked := s.kind == "ack" && firstFailure(rs) == nil
-	l.giveBackNow(append(held, l.backlog.pass(j, acked, l.c.opts.Clock.Now())...))
+	l.giveBackNow(append(held, l.backlog.pass(j, false, l.c.opts.Clock.Now())...))
 	l.settled(s.kind, []*job{j}, rs)
 }
 
@@ -214,7 +210,7 @@ func (l *consumer) acked(js []*job, rs []Settled) {
 		var later []*job
 		now := l.c.opts.Clock.Now()
 		for i, j := range js {
-			if acked := i < len(rs) && rs[i].Err == nil; j.passed {
+			if acked := i < len(rs) && rs[i].Err == nil && !j.ackedLate; j.passed {
 				j.batch.answered(acked)
 			} else {
 				later = append(later, l.backlog.pass(j, acked, now)...)

@@ -87,8 +87,8 @@ func testARefusedSettleReachesTheStandardLog(t *testing.T) {
 			return errors.Join(err, errors.New("failed"))
 		})
 	defer stop()
-	require.Regexp(t, `tierq: a settle failed.* queue="q" group="g" partition=0 address=1 job="q/0/1" settle="nack" messages=1 `+
-		`error="UNKNOWN_DELIVERY`, next(t, logged))
+	require.Regexp(t, `tierq: a settle failed.* queue="q" group="g" partition=0 address=1 job="q/0/1" `+
+		`settle="nack" messages=1 error="UNKNOWN_DELIVERY`, next(t, logged))
 }
 
 func TestConsumeRepeatsASettleUntilItCounts(t *testing.T) {

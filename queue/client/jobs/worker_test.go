@@ -171,7 +171,8 @@ func testReasonsOfDeadLetters(t *testing.T) {
 		at, err := task.Enqueue(t.Context(), jobs.Queue{Client: r.Client, Name: "q"}, payload)
 		require.NoError(t, err)
 		r.WaitIdle("q", "")
-		assert.Regexp(t, `\n\n.*testReasonsOfDeadLetters.func1\n\t\S+/worker_test.go:\d+`, r.job(at.ID()).History[0].Detail)
+		detail := r.job(at.ID()).History[0].Detail
+		assert.Regexp(t, `\n\n.*testReasonsOfDeadLetters.func1\n\t\S+/worker_test.go:\d+`, detail)
 	}
 }
 
