@@ -203,11 +203,11 @@ TEST_EXAMPLES = packages=$$(mktemp -d) && trap 'rm -rf "$$packages"' EXIT && que
 
 .PHONY: examples
 examples: ## run the programs and proxies of docs/examples (needs haproxy, nginx and its environment.yml)
-	$(TEST_EXAMPLES) -skip TestDrill
+	$(TEST_EXAMPLES) -skip 'TestDrill|TestSituations'
 
 .PHONY: worker-drill
 worker-drill: ## Go, Python, TypeScript and tierq work through the same faults (needs docs/examples/environment.yml)
-	$(TEST_EXAMPLES) -run TestDrill
+	$(TEST_EXAMPLES) -run 'TestDrill|TestSituations'
 
 # Builds the program as $$TIERQ_BIN, for the rest of a recipe's line.
 WITH_PROGRAM = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && export TIERQ_BIN="$$bin/tierq" && \

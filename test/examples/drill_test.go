@@ -93,7 +93,7 @@ func newDrill(t *testing.T) *drill {
 	f.SetTenant("team")
 	d := &drill{Fleet: f, limits: t.TempDir(), tokenFile: filepath.Join(t.TempDir(), "token"),
 		admin: f.Client(client.Options{Token: rig.OperatorToken})}
-	for _, queue := range []string{"go", "python", "typescript", "work-command", "work-url"} {
+	for _, queue := range workerKinds {
 		_, err := d.admin.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: queue, Partitions: 4})
 		require.NoError(t, err)
 		d.CreateGroup(d.admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", HomeHost: 1,

@@ -17,5 +17,11 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if len(os.Args) == 2 && os.Args[1] == "situation" {
+		if err := goSituation(); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	rig.Run(m, 3)
 }

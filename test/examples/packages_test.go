@@ -46,8 +46,8 @@ func install(t *testing.T) []language {
 	} {
 		l := languages[i]
 		shell(t, l.dir, script, "FROM="+*packagesDir)
-		shell(t, ".", fmt.Sprintf(`cp %s/%s/*%s testdata/drill%[3]s "$TO"`, examplesDir, l.name, l.extension),
-			"TO="+l.dir)
+		shell(t, ".", fmt.Sprintf(`cp %s/%s/*%s testdata/{drill,situation}%[3]s "$TO"`,
+			examplesDir, l.name, l.extension), "TO="+l.dir)
 	}
 	return languages
 }

@@ -23,6 +23,7 @@ import (
 type program struct {
 	t *testing.T
 	*rig.Process
+	logFile string
 }
 
 // startProgram gives a program the addresses of all hosts. A failed test shows what the program has complained of.
@@ -39,7 +40,14 @@ func startProgram(t *testing.T, f *rig.Fleet, cmd *exec.Cmd, out *transcript, en
 			t.Logf("%v:\n%s", cmd.Args, rig.Tail(log.Name(), 20))
 		}
 	})
-	return program{t, p}
+	return program{t, p, log.Name()}
+}
+
+// log returns what the program has written to stderr so far.
+func (p program) log() string {
+	text, err := os.ReadFile(p.logFile)
+	require.NoError(p.t, err)
+	return string(text)
 }
 
 func (p program) awaitSuccess() {
