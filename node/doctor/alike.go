@@ -39,7 +39,9 @@ func AppendTraits(b []byte, q *tierqv1.Queue, groups []*tierqv1.Group) []byte {
 		b = append(binary.AppendUvarint(b, uint64(len(g.Partitions))), bits(
 			g.Name == defaultGroup, hasSettled(g), g.Unfinished > 0, g.Unfinished >= unreadBacklog, g.Dead > 0,
 			g.GetConfig().GetPaused(), g.Retrying > g.Unfinished, g.GetAccount().GetLookAheadFull()),
-			bits(g.LostLately))
+			bits(g.LostLately, g.Account.GetSuspects() > 0))
+		// The time itself is a trait, because the finding about unhandled jobs begins while the queue is cold.
+		b = binary.AppendUvarint(b, g.Account.GetUnhandledSinceUnixMs())
 	}
 	return b
 }

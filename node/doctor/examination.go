@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -36,6 +37,9 @@ type Examination struct {
 	// Brief keeps only the first 10 findings of each kind and cause, and counts the others without formatting them.
 	// Groups and Cards return the same either way.
 	Brief bool
+	// Now is the time of the readings, from which the wait of unhandled jobs is counted. If it is zero, such jobs are not
+	// reported.
+	Now time.Time
 
 	alive    map[uint64]bool // says for each host of the fleet whether it works
 	cuts     Cuts

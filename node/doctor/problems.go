@@ -85,6 +85,9 @@ const (
 	quotaScarce
 	groupUnused
 	groupUnread
+	consumerMissing
+	jobsUnhandled
+	jobsSuspected
 	partitionFull
 	scheduleStuck
 	scheduleSkipping
@@ -647,6 +650,30 @@ var problems = [problemCount]description{
 		many: "the backlogs of {n} groups have never had a consumer",
 		remedy: "Start the consumers before the queue is full. `tierq group explain QUEUE GROUP` says whether they " +
 			"would get messages; see RB-13 of the runbook.",
+	},
+	consumerMissing: {
+		check: "consumers", result: Warn,
+		one:  "the backlog of group {it} has no consumer",
+		many: "the backlogs of {n} groups have no consumer",
+		remedy: "Start the consumers, or read their logs: a worker receives nothing while its target is down. `tierq " +
+			"group consumers QUEUE GROUP` lists the consumers that are back; see RB-13 of the runbook.",
+	},
+	jobsUnhandled: {
+		check: "unhandled", result: Warn,
+		one:  "no handler can start some jobs of group {it}",
+		many: "no handler can start some jobs of {n} groups",
+		remedy: "Deploy a worker that knows their kind, or bring the worker's target back, before the jobs become " +
+			"dead letters (after a day by default). `tierq browse QUEUE --group GROUP --state retrying,ready` lists " +
+			"them; see RB-27 of the runbook.",
+	},
+	jobsSuspected: {
+		check: "suspects", result: Warn,
+		one:  "the workers of group {it} keep crashing",
+		many: "the workers of {n} groups keep crashing",
+		remedy: "`tierq browse QUEUE --group GROUP --reason lease` lists the jobs, and the command tierq job shows " +
+			"where and when each was lost. A job that crashes its worker becomes a dead letter by itself, and if the " +
+			"cause lay elsewhere, `tierq message retry QUEUE --group GROUP --reason lease --state " +
+			"retrying,ready,blocked` clears the suspects; see RB-28 of the runbook.",
 	},
 	partitionFull: {
 		check: "limits", result: Warn, level: Urgent,

@@ -32,6 +32,7 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 	for _, g := range groups {
 		s := subject{Partition: Partition{Tenant: tenant, Queue: q.Name}, form: aGroup, name: g.Name}
 		e.use(s.because(full), q, g, worked) // Such a group is what fills the queue.
+		e.jobs(s, g.Account)
 		if len(g.Partitions) == 0 {
 			e.group(s, g, numbered(q, 0))
 			continue

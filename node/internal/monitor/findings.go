@@ -29,7 +29,7 @@ func (s *survey) digest(sc scope) *digest {
 }
 
 func (s *survey) examine(sc scope) *digest {
-	e := &doctor.Examination{AllTenants: sc.allTenants(), Brief: true}
+	e := &doctor.Examination{AllTenants: sc.allTenants(), Brief: true, Now: s.at}
 	s.examineHosts(e, sc)
 	counts, forwards := &tierqv1.QueueCounts{}, forwarding{}
 	visit := func(q *queueFigures, times int) {

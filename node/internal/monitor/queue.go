@@ -84,7 +84,7 @@ func (s *survey) unreported(q *queueFigures) (hosts []uint64) {
 
 // examineOne examines one queue. A loop of dead letters leads through other queues, which the last survey of all has.
 func (s *survey) examineOne(q *queueFigures, all *survey) *doctor.Examination {
-	e := &doctor.Examination{Brief: true}
+	e := &doctor.Examination{Brief: true, Now: s.at}
 	e.Fleet(s.status)
 	s.examineQueue(e, q)
 	forwards := inGroup(func(g groupFigures) bool { return g.Config.GetDeadLetterQueue() != "" })

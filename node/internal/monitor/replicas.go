@@ -151,8 +151,13 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 	for i, g := range c.stored.Groups {
 		live, p := r.Live[i], presences[queue.GroupID(g.Id)]
 		live.LostLately = c.part.Lately(c.groupsLostAt[i])
-		if d == detailed || p.Stalled {
-			live.Account = accountOf(c.part, queue.GroupID(g.Id))
+		switch {
+		case d == detailed || p.Stalled:
+			live.Account = accountOf(c.part, queue.GroupID(g.Id), partition.ForLists)
+		case g.Retrying > 0: // Unhandled jobs and suspects are among these.
+			if a := accountOf(c.part, queue.GroupID(g.Id), partition.ForScrapes); a.GetUnhandled()+a.GetSuspects() > 0 {
+				live.Account = a
+			}
 		}
 		if g.HomeHost != h.ID {
 			continue
@@ -167,9 +172,9 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 }
 
 // accountOf returns nil if the group has gone, or cannot be read.
-func accountOf(part *partition.Partition, id queue.GroupID) *tierqv1.GroupAccount {
+func accountOf(part *partition.Partition, id queue.GroupID, rest partition.Rest) *tierqv1.GroupAccount {
 	g, exists := part.State().Group(id)
-	a, err := part.Account(&g, partition.ForLists)
+	a, err := part.Account(&g, rest)
 	if !exists || err != nil {
 		return nil
 	}

@@ -625,7 +625,7 @@ type Live struct {
 	Consumers []uint64         `protobuf:"fixed64,5,rep,packed,name=consumers,proto3" json:"consumers,omitempty"`
 	Parked    *v1.ParkedExport `protobuf:"bytes,6,opt,name=parked,proto3" json:"parked,omitempty"`
 	// A detailed report has the account of every group, which the home's is the best of. A brief report has it only for
-	// a group that is stalled at its home.
+	// a group that is stalled at its home, or has unhandled jobs or suspects.
 	Account *v1.GroupAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	// As in tierq.v1.Group.
 	LostLately    bool `protobuf:"varint,8,opt,name=lost_lately,json=lostLately,proto3" json:"lost_lately,omitempty"`

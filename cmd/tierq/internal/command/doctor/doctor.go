@@ -175,6 +175,7 @@ func examine(ctx context.Context, a *cli.App, names, admin []string, view string
 		err := in.WithClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) error {
 			found, err := examineQueues(ctx, in, c, d, names)
 			queues = append(queues, found...)
+			examineConsumers(ctx, in, c, d, names)
 			return err
 		})
 		if d.prefix = ""; cancelled() {

@@ -178,6 +178,7 @@ func (d *examination) unconfirmed(p *tierqv1.Partition) bool { return p.Stale ||
 
 // checkQueue runs the checks on the fetched data of one queue, and records the findings. r.queue must not be nil.
 func (d *examination) checkQueue(tenant string, r queueReading) {
+	d.Now = time.Now()
 	d.Queue(tenant, r.queue, r.groups)
 	if r.growthsKnown {
 		d.Growths(tenant, r.queue.Name, r.growths)
