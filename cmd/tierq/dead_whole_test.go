@@ -110,12 +110,13 @@ func TestALetterComesBackAsItWas(t *testing.T) {
 				&tierqv1.PublishRequest{Queue: "q", ProducerId: 5, Messages: []*tierqv1.OutMessage{m}}))
 			require.NoError(t, err)
 			want := p.only("q")
-			requireEveryField(t, want, "partition", "unmatched")
+			requireEveryField(t, want, "partition", "unmatched", "idempotency_key", "history")
 			p.do("queue configure q --max-delay 1h")
 
 			route.travel(p)
 			got := p.only("q")
 			if name != "in the group" { // The return is another publish.
+				want.IdempotencyKey = fmt.Sprint("q/0/1@", want.PublishedUnixMs)
 				want.Address, want.PublishedUnixMs, want.ProducerId, want.Seq = 2, got.PublishedUnixMs, 0, 0
 			}
 			require.True(t, proto.Equal(want, got), "%v\n%v", want, got)

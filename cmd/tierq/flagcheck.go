@@ -25,12 +25,13 @@ var (
 		"schedule describe", "schedule list", "serve", "shard check", "shard diff", "shard digest", "shard verify",
 		"shard watch", "snapshot describe", "snapshot list", "snapshot verify", "status", "tenant describe",
 		"tenant list", "token describe", "token generate", "token list", "trail", "version", "wal", "witness",
-		"group holds", "message move-status",
+		"group holds", "message move-status", "job",
 	}
 	// harmlessFlags say how to connect, wait and print, or are remarks. An entry may begin with a command's first word.
 	harmlessFlags = []string{
 		"addr", "ca", "cert", "cert-key", "server-name", "tls", "token-file", "timeout", "json", "admin", "batch",
 		"detach", "name", "no-wait", "output", "progress", "view", "wait", "why", "settle reason", "doctor tenant",
+		"settle detail",
 	}
 	// emptyFlags have a meaning when they are empty, or get a more exact refusal from their command.
 	emptyFlags = []string{

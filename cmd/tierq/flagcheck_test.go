@@ -36,7 +36,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep
 		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url across-homes
 		to-queue to-group keep-dead former-queue former-group
-		key-base64 retry whole-group prune`)
+		key-base64 retry whole-group prune refill late`)
 	for _, o := range slices.Concat(definitions.OptionsOf(&tierqv1.QueueOptions{}),
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())

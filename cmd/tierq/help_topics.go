@@ -7,7 +7,7 @@ Consumers receive messages in groups. A message's address is its offset in its p
 type heading struct{ title, commands string }
 
 var headings = []heading{
-	{"Messages", "send receive work settle browse message dead delayed schedule lookup"},
+	{"Messages", "send receive work settle job browse message dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
 	{"Run hosts", "dev init serve witness config host rebalance replicate"},
 	{"Monitor, back up and repair", "status doctor events trail snapshot leader shard wal bench"},
@@ -41,6 +41,9 @@ tierq settle ack orders "$RECEIPT" --group billing`,
 tierq settle nack orders "$RECEIPT" --group billing --delay 1m --reason busy`,
 	"settle extend": `
 tierq settle extend orders "$RECEIPT" --group billing --lease 5m`,
+	"job": `
+tierq job mail/0/17
+tierq job acme/mail/0/17 --json   # in the tenant acme`,
 	"browse": `
 tierq browse orders
 tierq browse orders --from 500 --limit 10 --json
@@ -133,6 +136,7 @@ tierq group consumers orders billing --messages`,
 tierq group holds orders billing`,
 	"group lift": `
 tierq group lift orders billing --key customer-7 --retry
+tierq group lift orders billing --key customer-7 --refill
 tierq group lift orders billing --all`,
 	"group claim": `
 tierq group claim orders billing --min-idle 10m --max 100 --release`,

@@ -117,7 +117,7 @@ func testGoldenAdminTables(t *testing.T) {
 		{"delayed reschedule q 2 --delay 10s --json", `{"address":2,"due":"2023-11-14T22:13:30Z"}` + "\n"},
 		{"browse q", "ADDRESS  PUBLISHED             DUE  EXPIRES  KEY  BYTES  PRODUCER  SEQ  BODY   PARTITION\n1        2023-11-14T22:13:20Z  -    -        -    5      6         2    hello  0\n"},
 		{"browse q --from 4 --json", `[{"address":4,"published":"2023-11-14T22:13:20Z","due":"0001-01-01T00:00:00Z","expires":"0001-01-01T00:00:00Z","key":"","bytes":5,"producer":6,"seq":2,"body":"hello","body_base64":null,"partition":0,` +
-			`"producer_string":"6","seq_string":"2"}]` + "\n"},
+			`"producer_string":"6","seq_string":"2","id":"q/0/4"}]` + "\n"},
 		{"events --queue q", "TIME                      HOST  EVENT   QUEUE  PARTITION  SHARD  TEXT             DETAILS             SEQ\n2023-11-14T22:13:20.005Z  1     leader  q      0          2      this host leads  error=\"a b\" term=3  4\n"},
 		{"events --host 1 --event quorum --json", `[{"time":"2023-11-14T22:13:20.005Z","host":1,"event":"quorum","queue":"q","partition":0,"shard":2,"text":"this host leads","details":"error=\"a b\" term=3","seq":4}]` + "\n"},
 		{"lookup q 6 2", "OUTCOME  ADDRESS  EXISTS  PRODUCER_EPOCH  LOW  LAST_SEQ\nstored   3        yes     0               1    5\n"},

@@ -343,7 +343,8 @@ func testDeadLetters(t *testing.T) {
 	require.Equal(t, "ADDRESS  ATTEMPTS  REASON     FIRST_FAILURE         DEAD                  BYTES  EXPORT  EXPORT_NUMBER  PARTITION\n"+
 		"1        5         it is bad  2023-11-14T22:13:20Z  2023-11-14T22:13:20Z  1      -       0              0\n"+
 		"2        5         it is bad  2023-11-14T22:13:20Z  2023-11-14T22:13:20Z  1      -       0              0\n", s.ok("dead", "list", "q", "--group", "g", "--limit", "2"))
-	require.Contains(t, s.ok("dead", "list", "q", "--group", "g", "--from", "3", "--json"), `"bytes":1,"export":"","export_number":0,"body":"c","body_base64":null,"partition":0}]`)
+	require.Contains(t, s.ok("dead", "list", "q", "--group", "g", "--from", "3", "--json"),
+		`"bytes":1,"export":"","export_number":0,"body":"c","body_base64":null,"partition":0,"id":"q/0/3"}]`)
 	require.Equal(t, "REDRIVEN  SKIPPED\n1         1\n", s.ok("dead", "redrive", "q", "1", "9", "--group", "g"))
 	require.Equal(t, "PURGED\n2\n", s.ok("dead", "purge", "q", "--all", "--group", "g"))
 	require.Equal(t, "a\n", s.ok("receive", "q", "--group", "g"))

@@ -76,7 +76,7 @@ var (
 	plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 	// scoped matches the commands whose meaning depends on the tenant.
 	scoped = regexp.MustCompile("`tierq (?:queue|group|schedule|dead|delayed|leader|send|receive|browse|message|" +
-		"shard (?:check|diff|digest|rebuild|release|verify|watch\\b [^`])|doctor (?:[^-`]|-- ))[^`]*`")
+		"job|shard (?:check|diff|digest|rebuild|release|verify|watch\\b [^`])|doctor (?:[^-`]|-- ))[^`]*`")
 )
 
 // Within adds --tenant to each command of a text that acts on queues and names no tenant yet. The tenant "" adds

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -23,8 +24,9 @@ func GroupArgs(_ *cobra.Command, args []string) error { return CheckQueueAndGrou
 // The first argument is the kind of name for the error message, such as "queue".
 func CheckName(what, name string) error {
 	if !queue.ValidName(name) {
-		return Usagef("%s name %q: names are 1 to %d characters of A-Z a-z 0-9 . _ - and do not begin with . or $",
-			what, name, queue.MaxNameBytes)
+		return cmp.Or(RefuseJobID(what+" name", name), Usagef(
+			"%s name %q: names are 1 to %d characters of A-Z a-z 0-9 . _ - and do not begin with . or $",
+			what, name, queue.MaxNameBytes))
 	}
 	return nil
 }
@@ -75,7 +77,7 @@ func CheckQueueAndGroup(queue, group string) error {
 func ParseAddress(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 48)
 	if err != nil || n == 0 {
-		return 0, Usagef("address %q: must be a number from 1", s)
+		return 0, cmp.Or(RefuseJobID("address", s), Usagef("address %q: must be a number from 1", s))
 	}
 	return n, nil
 }

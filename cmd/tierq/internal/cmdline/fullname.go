@@ -41,6 +41,13 @@ func moveTenants(c *cobra.Command, args []string) error {
 	return cmp.Or(own.setTenantFlag(), saved.setTenantFlag())
 }
 
+// UseTenant sets --tenant to the tenant that the argument word has named, unless that tenant is "". It is a usage error
+// if the user has given the flag with another value.
+func UseTenant(c *cobra.Command, tenant, word string) error {
+	names := fullNames{cmd: c, flag: c.Flags().Lookup("tenant"), tenant: tenant, full: word}
+	return names.setTenantFlag()
+}
+
 // fullNames collects the tenant from the queue names on a command line that have the form TENANT/QUEUE. One fullNames
 // covers the names that one flag applies to, either --tenant or --from-tenant.
 type fullNames struct {
@@ -73,7 +80,11 @@ func IsNumber(text string) bool { return text != "" && strings.Trim(text, "01234
 func (n *fullNames) take(word string) string {
 	tenant, rest := SplitTenant(n.cmd, word)
 	name, partition, _ := strings.Cut(rest, "/")
-	switch {
+	// A queue's name can be a number, so a command that takes a partition reads three parts as TENANT/QUEUE/PARTITION.
+	ambiguous := takesPartition(n.cmd) && strings.Count(word, "/") == 2
+	switch isJob := cli.RefuseJobID("queue name", word); {
+	case isJob != nil && !ambiguous:
+		n.err = isJob
 	case tenant == "":
 		n.bare = cmp.Or(n.bare, word)
 	case IsNumber(partition) && !takesPartition(n.cmd):

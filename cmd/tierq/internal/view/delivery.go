@@ -29,6 +29,8 @@ type jsonMessage struct {
 	// KeyText repeats the key as a string, if the key is valid UTF-8.
 	KeyText  *string `json:"key,omitempty"`
 	Priority uint8   `json:"priority,omitempty"`
+	// ID is the job's id, which `tierq job` takes.
+	ID string `json:"id"`
 }
 
 type jsonHeader struct {
@@ -59,6 +61,7 @@ func WriteDelivery(a *cli.App, out *bufio.Writer, format string, d *client.Deliv
 	}
 	m := jsonMessage{
 		Address: d.Address, Receipt: d.Receipt, Attempt: d.Attempt, Published: d.Published.UTC().Format(time.RFC3339Nano), Key: d.Key,
+		ID: cli.JobID(d.Queue, d.Partition, d.Address),
 	}
 	for _, h := range d.Headers {
 		m.Headers = append(m.Headers, newJSONHeader(h.Name, h.Value))

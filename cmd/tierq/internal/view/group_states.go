@@ -58,6 +58,14 @@ func AddEndColumns(t *cli.Table, e *tierqv1.GroupEnds) {
 	}
 }
 
+// AddJobColumns appends the columns SUSPECTS, UNHANDLED and UNHANDLED_REASON to a table with one row for each element
+// of accounts. Each column is left out if no group has such messages.
+func AddJobColumns(t *cli.Table, accounts ...*tierqv1.GroupAccount) {
+	cli.AddColumnIfUsed(t, "SUSPECTS", accounts, (*tierqv1.GroupAccount).GetSuspects)
+	cli.AddColumnIfUsed(t, "UNHANDLED", accounts, (*tierqv1.GroupAccount).GetUnhandled)
+	cli.AddColumnIfUsed(t, "UNHANDLED_REASON", accounts, (*tierqv1.GroupAccount).GetUnhandledReason)
+}
+
 // AddDispatchColumns appends the columns THROTTLED and BY_PRIORITY to a table with one row for each element of
 // accounts. Each column is left out if no group has such messages.
 func AddDispatchColumns(t *cli.Table, accounts []*tierqv1.GroupAccount) {

@@ -27,7 +27,7 @@ func Browse(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.Brow
 		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
 		return res.GetMessages(), req.FromAddress != 0, err
 	})
-	return MessageTable(a, rows), next, err
+	return MessageTable(a, req.Queue, rows), next, err
 }
 
 // MaxBodyBytes returns how much of each body a request for MessageTable should fetch: browseBodyBytes for a text table,
@@ -39,8 +39,9 @@ func MaxBodyBytes(a *cli.App) *uint32 {
 	return new(uint32(browseBodyBytes))
 }
 
-// MessageTable returns a table with one row for each stored message. With --json, the rows also have the headers.
-func MessageTable(a *cli.App, rows []*tierqv1.BrowsedMessage) *cli.Table {
+// MessageTable returns a table with one row for each stored message of a queue. With --json, the rows also have the
+// job's id and the headers.
+func MessageTable(a *cli.App, queue string, rows []*tierqv1.BrowsedMessage) *cli.Table {
 	t := cli.NewTable("ADDRESS", "PUBLISHED", "DUE", "EXPIRES", "KEY", "BYTES", "PRODUCER", "SEQ", "BODY")
 	if a.JSON {
 		t.Columns = append(t.Columns, "BODY_BASE64")
@@ -50,6 +51,7 @@ func MessageTable(a *cli.App, rows []*tierqv1.BrowsedMessage) *cli.Table {
 		t.Rows = append(t.Rows, append(browseRow(m, a.JSON), m.Partition))
 		AddBinaryKey(t, m.Key)
 		AddHeaders(t, m.Headers)
+		t.AddJSONField("id", cli.JobID(queue, m.Partition, m.Address))
 	}
 	addTraceIDs(t, rows)
 	cli.AddColumnIfUsed(t, "PRIORITY", rows, (*tierqv1.BrowsedMessage).GetPriority)

@@ -18,7 +18,7 @@ func groupDescribe(a *cli.App) *cobra.Command {
 		Use:   "describe QUEUE GROUP",
 		Short: "show a group's message counts and options",
 		Long: "Show a group's message counts and options. `tierq group lag --help` explains the counts.\n" +
-			"With --json, the options are in the field options.",
+			"With --json, the options are in the field options.\n\n" + jobColumnsHelp,
 		Args: cli.GroupArgs,
 		RunE: a.ClientRunE(func(ctx context.Context, c *client.Client, args []string) error {
 			g, err := findGroup(ctx, c, args[0], args[1])
@@ -29,7 +29,9 @@ func groupDescribe(a *cli.App) *cobra.Command {
 			notePartialGroups(ctx, a, c, args[0], groups)
 			view.NoteUnreachableHomes(a, groups)
 			noteEstimates(a, groups)
-			return printGroup(a, view.GroupTable(groups), groupOptions(g))
+			counts := view.GroupTable(groups)
+			view.AddJobColumns(counts, g.Account)
+			return printGroup(a, counts, groupOptions(g))
 		}),
 	}
 }

@@ -24,7 +24,9 @@ func groupLift(a *cli.App) *cobra.Command {
 		Short: "end the hold on a key or on the whole group early",
 		Long: "End the hold on a key or on the whole group early, in all partitions. The command is safe to repeat.\n" +
 			"\nThe message whose release set the hold keeps its own delay, and with key order it blocks its key.\n" +
-			"--retry ends that delay too.",
+			"--retry ends that delay too.\n\n" +
+			"--refill also fills the key's token bucket, so that the group's --rate-per-key lets the key's next\n" +
+			"messages through at once. The column REFILLED says whether the bucket lacked tokens.",
 		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			req.Queue, req.Group, req.Key = args[0], args[1], []byte(key)
@@ -37,6 +39,8 @@ func groupLift(a *cli.App) *cobra.Command {
 			case key != "" && encodedKey != "", req.WholeGroup && req.All,
 				(len(req.Key) > 0) == (req.WholeGroup || req.All):
 				return cli.Usagef("give exactly one of --key, --key-base64, --whole-group and --all")
+			case req.Refill && len(req.Key) == 0:
+				return cli.Usagef("--refill applies to one key: give --key or --key-base64")
 			case len(req.Key) > queue.MaxKeyBytes:
 				return cli.Usagef("--key: %d bytes, at most %d are allowed", len(req.Key), queue.MaxKeyBytes)
 			}
@@ -48,6 +52,7 @@ func groupLift(a *cli.App) *cobra.Command {
 	fs.StringVar(&encodedKey, "key-base64", "", "like --key, for a key that is not plain text")
 	fs.BoolVar(&req.WholeGroup, "whole-group", false, "lift the hold on the whole group, and leave the holds on keys")
 	fs.BoolVar(&req.All, "all", false, "lift all holds")
+	fs.BoolVar(&req.Refill, "refill", false, "also refill the key's tokens of the group's --rate-per-key")
 	fs.BoolVar(&retry, "retry", false,
 		"also end the delay or backoff of all retrying messages of the key, or without a key of the group")
 	return c
@@ -58,9 +63,10 @@ func groupLift(a *cli.App) *cobra.Command {
 func lift(ctx context.Context, a *cli.App, req *tierqv1.LiftHoldsRequest, retry bool) error {
 	t := cli.NewTable("LIFTED", "RETRIED")
 	var lifted uint64
+	var refilled bool
 	err := a.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		res, err := c.LiftHolds(ctx, req)
-		if lifted = res.GetKeys(); res.GetWholeGroup() {
+		if lifted, refilled = res.GetKeys(), res.GetRefilled(); res.GetWholeGroup() {
 			lifted++
 		}
 		return err
@@ -77,6 +83,9 @@ func lift(ctx context.Context, a *cli.App, req *tierqv1.LiftHoldsRequest, retry 
 		retried, waiting = 0, sum.Changed
 	}
 	t.AddRow(lifted, retried)
+	if req.Refill {
+		t.Columns, t.Rows[0] = append(t.Columns, "REFILLED"), append(t.Rows[0], refilled)
+	}
 	printErr := a.PrintOne(t)
 	bulk.NoteHolds(a, action, sum.Holds)
 	if err != nil {

@@ -82,7 +82,7 @@ func groupExplain(a *cli.App) *cobra.Command {
 			"one word, and TEXT explains it. The verdict leased means that a consumer has the message. The\n" +
 			"verdict held means that its key, or the whole group, is on hold.\n\n" +
 			"For a whole group, the last columns say what has become of its messages since its creation or reset:\n" +
-			"STORED = ACKED + DEAD + DEAD_MOVED + EXPIRED + DROPPED + REMOVED + SKIPPED + UNFINISHED.",
+			"STORED = ACKED + DEAD + DEAD_MOVED + EXPIRED + DROPPED + REMOVED + SKIPPED + UNFINISHED.\n\n" + jobColumnsHelp,
 		Args: cli.GroupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.Number}
@@ -116,6 +116,7 @@ func groupExplain(a *cli.App) *cobra.Command {
 					res.Account.GetDelayed(), res.Dead, res.Unfinished)
 				view.AddDispatchColumns(t, []*tierqv1.GroupAccount{res.Account})
 				view.AddEndColumns(t, res.Ends)
+				view.AddJobColumns(t, res.Account)
 				t.Terminal = &cli.TerminalView{
 					First: []string{"VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
 						"BLOCKED_BY", "BEHIND", "UNFINISHED", "READY", "IN_FLIGHT", "RETRYING", "DELAYED", "BLOCKED",
@@ -317,6 +318,10 @@ priority above 0, as in 9:2,1:40.
 A pipe and --json use other column names. There, IN_BACKOFF is the state RETRYING above, and
 RETRYING counts the messages that were delivered before, including ready ones. WAITING counts the
 receive calls that wait for a message; a terminal shows that column as RECEIVES.`
+
+const jobColumnsHelp = `Further columns appear if the group has such messages. SUSPECTS were lost in repeated crashes
+of workers, and are delivered apart from each other. UNHANDLED messages were released because no
+handler could start them, and UNHANDLED_REASON is the reason of the oldest.`
 
 // explainMoved returns an explanation for a message that its group counts as finished because it was moved to the
 // dead-letter queue. In all other cases it returns "", and the caller shows the host's explanation.

@@ -2,7 +2,7 @@
 //
 //   - `tierq send` and `schedule` publish messages, now or periodically.
 //   - `receive`, `work` and `settle` consume messages, and ack or nack them.
-//   - `browse` and `lookup` find messages without consuming them.
+//   - `job`, `browse` and `lookup` find messages without consuming them.
 //   - `message`, `dead` and `delayed` change stored messages, dead letters and delayed messages.
 //
 // A dead letter is in one of two places. It first stays in its group. If the group has a dead-letter queue, the fleet
@@ -16,7 +16,7 @@ import (
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 )
 
-// Commands returns the top-level commands send, receive, work, settle, browse, lookup, message, dead, delayed
+// Commands returns the top-level commands send, receive, work, settle, job, browse, lookup, message, dead, delayed
 // and schedule.
 func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
@@ -24,6 +24,7 @@ func Commands(a *cli.App) []*cobra.Command {
 		receiveCommand(a),
 		workCommand(a),
 		settleCommand(a),
+		jobCommand(a),
 		browseCommand(a),
 		lookupCommand(a),
 		messageCommand(a),

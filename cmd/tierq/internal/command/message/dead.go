@@ -138,14 +138,15 @@ func listDead(
 	if err != nil {
 		return err
 	}
-	t := deadTable(a, rows)
+	t := deadTable(a, req.Queue, rows)
 	if next != nil {
 		return a.PrintPage(t, cli.Cursor{Partition: next.Partition, Address: next.Address})
 	}
 	return a.Print(t)
 }
 
-func deadTable(a *cli.App, rows []*tierqv1.DeadLetter) *cli.Table {
+// deadTable lists dead letters. Their addresses, and so their ids, are those in the queue in which they have failed.
+func deadTable(a *cli.App, queue string, rows []*tierqv1.DeadLetter) *cli.Table {
 	t := cli.NewTable("ADDRESS", "ATTEMPTS", "REASON", "FIRST_FAILURE", "DEAD", "BYTES", "EXPORT", "EXPORT_NUMBER")
 	if a.JSON {
 		t.Columns = append(t.Columns, "BODY", "BODY_BASE64")
@@ -158,6 +159,7 @@ func deadTable(a *cli.App, rows []*tierqv1.DeadLetter) *cli.Table {
 		}
 		view.AddBinaryKey(t, d.Key)
 		view.AddHeaders(t, d.Headers)
+		t.AddJSONField("id", cli.JobID(queue, d.Partition, d.Address))
 	}
 	cli.AddColumnIfUsed(t, "PRIORITY", rows, (*tierqv1.DeadLetter).GetPriority)
 	return t
@@ -216,8 +218,8 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	for _, s := range args[1:] {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil || n == 0 {
-			return nil, cli.Usagef("address %q: must be a number from 1, see %s",
-				s, advice.Command("tierq dead list %s --group %s", args[0], cmp.Or(f.group, queue.DefaultGroup)))
+			return nil, cmp.Or(cli.RefuseJobID("address", s), cli.Usagef("address %q: must be a number from 1, see %s",
+				s, advice.Command("tierq dead list %s --group %s", args[0], cmp.Or(f.group, queue.DefaultGroup))))
 		}
 		addresses = append(addresses, n)
 	}

@@ -66,10 +66,11 @@ func listMoved(ctx context.Context, a *cli.App, c *client.Client, req *tierqv1.L
 		rows = append(rows, res.GetDeadLetters()...)
 		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
 	}
+	t := deadTable(a, cmp.Or(req.Letters.GetFormerQueue(), req.Queue), rows)
 	if req.FromAddress != 0 {
-		return a.PrintPage(deadTable(a, rows), cli.Cursor{Partition: req.FromPartition, Address: req.FromAddress})
+		return a.PrintPage(t, cli.Cursor{Partition: req.FromPartition, Address: req.FromAddress})
 	}
-	return a.Print(deadTable(a, rows))
+	return a.Print(t)
 }
 
 // noteMoved tells the user on stderr if the dead-letter queue holds more of the group's dead letters, which the

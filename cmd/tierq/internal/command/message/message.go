@@ -54,8 +54,9 @@ func bulkCommand(a *cli.App, action tierqv1.Act, verb, short, more string) *cobr
 		Use:   verb + " QUEUE [ADDRESS...]",
 		Short: short,
 		Long: strings.ToUpper(short[:1]) + short[1:] + ". " + more + " The command is safe to repeat.\n\nSelect " +
-			"messages with --all, with the filter flags of `tierq browse`, or by address, each as\nADDRESS or " +
-			"PARTITION:ADDRESS. The flags select dead letters only with --state dead.\n\nA message that is leased to " +
+			"messages with --all, with the filter flags of `tierq browse`, or by address, each as\nADDRESS, " +
+			"PARTITION:ADDRESS or a job id in QUEUE. The flags select dead letters only with --state dead.\n\n" +
+			"A message that is leased to " +
 			"a consumer is skipped and reported, unless you give --take-held.\nThe column LEASED counts the skipped " +
 			"messages; a pipe and --json call that column HELD.",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -108,12 +109,15 @@ func bulkRequests(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*t
 		if at := new(cli.Cursor); at.Set(word) == nil && at.DueMs == 0 && (req.Partition == nil ||
 			*req.Partition == at.Partition) {
 			partition, address = int64(at.Partition), at.Address
+		} else if id, bad := tierqv1.ParseJobID(word); bad == nil && id.Queue == req.Queue && id.PublishedUnixMs == 0 &&
+			(req.Partition == nil || *req.Partition == id.Partition) {
+			partition, address = int64(id.Partition), id.Address
 		} else {
 			address, err = strconv.ParseUint(word, 10, 64)
 		}
 		if err != nil || address == 0 {
-			return nil, cli.Usagef("address %.80q: must be a number from 1, or PARTITION:ADDRESS without --partition",
-				word)
+			return nil, cmp.Or(cli.RefuseJobID("address", word), cli.Usagef(
+				"address %.80q: must be a number from 1, or PARTITION:ADDRESS without --partition", word))
 		}
 		byPartition[partition] = append(byPartition[partition], address)
 	}

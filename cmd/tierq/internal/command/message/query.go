@@ -94,7 +94,7 @@ func find(ctx context.Context, a *cli.App, req *tierqv1.FindMessagesRequest, lim
 	if err == nil {
 		defer noteMovedAfterSearch(ctx, a, req)
 	}
-	t := foundTable(a, found, req.Group != "" || req.Query.IsAboutGroup())
+	t := foundTable(a, req.Queue, found, req.Group != "" || req.Query.IsAboutGroup())
 	switch {
 	case next.Address == 0 && err != nil:
 		return err
@@ -109,12 +109,12 @@ func find(ctx context.Context, a *cli.App, req *tierqv1.FindMessagesRequest, lim
 		"the search stopped after row %d: continue with --cursor %s, or raise --limit", len(found), &next)
 }
 
-func foundTable(a *cli.App, found []*tierqv1.FoundMessage, inGroup bool) *cli.Table {
+func foundTable(a *cli.App, queue string, found []*tierqv1.FoundMessage, inGroup bool) *cli.Table {
 	messages := make([]*tierqv1.BrowsedMessage, len(found))
 	for i, m := range found {
 		messages[i] = m.Message
 	}
-	t := view.MessageTable(a, messages)
+	t := view.MessageTable(a, queue, messages)
 	if inGroup {
 		t.Columns = append(t.Columns, "STATE", "ATTEMPTS", "REASON", "NOT_BEFORE", "CONSUMER")
 		for i, m := range found {

@@ -199,6 +199,7 @@ func sendOne(ctx context.Context, a *cli.App, queue string, m client.Message, on
 		r := rs[0]
 		t := cli.NewTable("QUEUE", "ADDRESS", "DUPLICATE", "DATA_COPIES", "SHARD", "INDEX", "PARTITION")
 		t.AddRow(queue, r.Address, r.Duplicate, r.DataCopies, r.Shard, r.Index, r.Partition)
+		t.AddJSONField("id", cli.JobID(queue, r.Partition, r.Address))
 		return a.PrintOne(t)
 	})
 }
