@@ -46,6 +46,7 @@ func TestConsoleActions(t *testing.T) {
 			a.createQueue()
 			a.send()
 			a.explain()
+			a.showJob()
 			a.steerQueue()
 			a.steerGroup()
 			a.changeDelayed()

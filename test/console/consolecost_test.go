@@ -126,7 +126,7 @@ func loadOnce(f *rig.Fleet, queues int) (calls []string, size int) {
 	f.T.Run(fmt.Sprint(queues, " queues"), func(t *testing.T) {
 		b := browser.New(t, f.Host(1))
 		b.Open("")
-		b.See("main:has(canvas) h1", "queues work")
+		b.See("main:has(canvas) h1", "queue")
 		b.Do(chromedp.Navigate("about:blank"))
 		before, _ := b.Record.Traffic()
 		beforeLoad(b,

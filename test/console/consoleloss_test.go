@@ -23,7 +23,8 @@ func TestConsoleHostLoss(t *testing.T) {
 	browser.Require(t)
 	f := rig.NewFleet(t, 2, 1)
 	own, other, witness := f.Host(1), f.Host(2), f.Host(3)
-	backstage{t, f.Client(client.Options{}), "orders"}.create(1, nil).publish(client.Message{})
+	// The message is delayed, because a backlog without a consumer would change the headline after a minute.
+	backstage{t, f.Client(client.Options{}), "orders"}.create(1, nil).publish(client.Message{Delay: time.Hour})
 	b := browser.New(t, own)
 	b.Open("")
 	b.See("h1", "any one host can stop")

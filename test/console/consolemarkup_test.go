@@ -101,7 +101,7 @@ func seeTypedMarkup(b *browser.Browser) {
 	}
 
 	b.Visit("")
-	b.Fill("header", "Find a queue", markup("search"))
+	b.Fill("header", "Find a queue or job id", markup("search"))
 	b.Press(kb.Enter)
 	b.See("main", "No queue matches")
 	b.Until("the search", `text => named('input', 'Filter queues')?.value === text ? '' : 'another text'`,

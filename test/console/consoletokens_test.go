@@ -104,7 +104,7 @@ func requireAbsent(b *browser.Browser, texts ...string) {
 
 // seeAllTenants returns a token of acme that may only consume.
 func seeAllTenants(b *browser.Browser) string {
-	b.See("h1", "Both queues")
+	b.See("h1", "2 messages are dead letters")
 	b.Visit("queues")
 	b.SeeExactly("table.queues tbody th a", "acme/acme-orders", "zenith/zenith-orders")
 	b.Click("table.queues", "zenith/zenith-orders")
@@ -180,7 +180,7 @@ func seeOwnTenantOnly(b *browser.Browser, other *rig.Host) {
 	}
 	other.Kill()
 	b.Visit("")
-	b.See("h1", "Host 2 is silent", "The only queue", "would not if")
+	b.See("h1", "Host 2 is silent", "1 message is a dead letter", "The only queue would fail if")
 	b.See("table.loss tr", "Host 1", "1 unavailable")
 	b.See(".needs > [data-check=hosts] [data-effect=next-loss]", "acme-orders/0")
 	b.SeeNone(".needs > [data-check]:not([data-check=hosts])")

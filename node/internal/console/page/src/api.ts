@@ -5,6 +5,7 @@ import {AccessService} from '../gen/tierq/v1/access_pb';
 import {CheckService} from '../gen/tierq/v1/check_pb';
 import {FleetService} from '../gen/tierq/v1/fleet_pb';
 import {HoldService} from '../gen/tierq/v1/hold_pb';
+import {JobService} from '../gen/tierq/v1/job_pb';
 import {LayoutService} from '../gen/tierq/v1/layout_pb';
 import {MessageService} from '../gen/tierq/v1/message_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
@@ -32,6 +33,7 @@ export const api = {
   groups: createClient(GroupService, transport),
   layouts: createClient(LayoutService, transport),
   holds: createClient(HoldService, transport),
+  jobs: createClient(JobService, transport),
   messages: createClient(MessageService, transport),
   monitor: createClient(MonitorService, transport),
   previews: createClient(PreviewService, transport),

@@ -14,6 +14,7 @@ import {Dead} from './screens/dead';
 import {Delayed} from './screens/delayed';
 import {Events} from './screens/events';
 import {Hosts} from './screens/hosts';
+import {JobPage} from './screens/job';
 import {Overview} from './screens/overview';
 import {Queue} from './screens/queue';
 import {Queues} from './screens/queues';
@@ -33,6 +34,9 @@ function Screen({at}: {at: Route}) {
         : <Queues params={at.params}/>;
     case 'dead': return <Dead queue={queue} params={at.params}/>;
     case 'delayed': return <Delayed queue={queue} params={at.params}/>;
+    case 'jobs':
+      return queue ? <JobPage tenant={queue.tenant} id={queue.name}/>
+        : <div class="say"><h1>Find a job</h1><p>Paste a job's id, such as mail/0/17, into the search above.</p></div>;
     case 'schedules': return <AllSchedules params={at.params}/>;
     case 'hosts': return <Hosts/>;
     case 'events': return <Events params={at.params}/>;
@@ -91,8 +95,8 @@ export function App() {
   const signedOut = wantsToken(poll.problem);
   const fleet = signedOut ? undefined : poll.data;
   const main = useRef<HTMLElement>(null);
-  const place = `${at.screen}/${at.screen === 'queues' ? at.queue : ''}`;
-  const title = at.queue || (screenTitles.get(at.screen) ?? 'No such page');
+  const place = `${at.screen}/${['queues', 'jobs'].includes(at.screen) ? at.queue : ''}`;
+  const title = at.queue || (screenTitles.get(at.screen) ?? (at.screen === 'jobs' ? 'Find a job' : 'No such page'));
 
   useLayoutEffect(() => {
     document.title = `${title} · TierQ`;

@@ -1,7 +1,8 @@
 import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
 import {may} from './fleet';
 import {clock, zoneName} from './format';
-import {href} from './route';
+import {jobIn} from './jobid';
+import {href, jobHref} from './route';
 import {toggleZone, token} from './settings';
 import {toggleTheme} from './theme';
 import {Unit} from './ui/parts';
@@ -11,8 +12,11 @@ export const screenTitles = new Map([
   ['schedules', 'Schedules'], ['hosts', 'Hosts'], ['events', 'Events'], ['access', 'Access'], ['trail', 'Audit log'],
 ]);
 
-function findQueue(form: HTMLFormElement): void {
-  location.hash = href('queues', {find: form.querySelector('input')?.value ?? ''});
+/** The field takes a whole line of a log, which may be longer than the search of queues allows. */
+function find(form: HTMLFormElement): void {
+  const text = form.querySelector('input')?.value ?? '';
+  const job = jobIn(text);
+  location.hash = job ? jobHref(job.tenant, job.id) : href('queues', {find: text.slice(0, 255)});
   form.reset();
 }
 
@@ -28,9 +32,9 @@ export function Header({screen, fleet, signedIn}: {screen: string; fleet?: Overv
     </nav>
     <form role="search" onSubmit={e => {
       e.preventDefault();
-      findQueue(e.currentTarget);
+      find(e.currentTarget);
     }}>
-      <input id="jump" type="search" placeholder="Find a queue" aria-label="Find a queue" maxLength={255}
+      <input id="jump" type="search" placeholder="Queue or job id" aria-label="Find a queue or job id" maxLength={4096}
         autocomplete="off" spellcheck={false}/>
     </form>
     <button type="button" class="plain" title="Times in UTC, or in your own zone" onClick={toggleZone}>

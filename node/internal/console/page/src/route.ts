@@ -33,6 +33,12 @@ export function queueHref(queue: QueueRef, screen = 'queues', params: Params = {
   return href(`${screen}/${encodeURIComponent(queue.name)}`, {tenant, ...params});
 }
 
+/** The page of a job. The slashes and the @ of its id stay as they are, so that the address can be typed. */
+export function jobHref(tenant: string | undefined, id: string): string {
+  return href(`jobs/${id.replace(/[^/@]+/g, encodeURIComponent)}`,
+    {tenant: tenant === defaultTenant ? '' : tenant ?? ''});
+}
+
 /** The list of a queue's messages in a state. Without a group, the page chooses the one that has the most. */
 export function listHref(queue: QueueRef, state: string, params: Params = {}): string {
   return queueHref(queue, 'queues', {state, ...params});

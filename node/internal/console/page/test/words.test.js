@@ -10,6 +10,7 @@ import {concernsOf} from '../src/concerns';
 import {filterLines} from '../src/filter';
 import {age, bytes, short, when} from '../src/format';
 import {allows, parseGrants} from '../src/grants';
+import {jobIn} from '../src/jobid';
 import {likeliestGroup, listOf} from '../src/lists';
 import {lossText} from '../src/loss';
 import {folded, matters} from '../src/news';
@@ -60,7 +61,7 @@ test('the summary names the gravest state, and the cost of the next failure', ()
   const nextLoss = [[1, 0], [0, 0], [0, 1]].map(([stopped, readOnly], i) => ({host: i + 1, stopped, readOnly}));
   const host = (id, alive, cut) => ({host: {id, alive, raftCutFrom: id === cut ? [1, 2] : [], peerCutFrom: []}});
   const of = (queues, alive = [true, true, true], findings = [], cut = 0) =>
-    summary({queues, findings, nextLoss, hosts: alive.map((up, i) => host(i + 1, up, cut))});
+    summary({queues, findings, cards: [], nextLoss, hosts: alive.map((up, i) => host(i + 1, up, cut))});
   assert.equal(of({total: 0}, undefined, [], 3), 'A port of host 3 is unreachable. There is no queue yet.');
   assert.equal(of({total: 0}), 'There is no queue yet.');
   assert.equal(of({total: 1200}), 'All 1,200 queues work, and any one host can stop without harm.');
@@ -75,9 +76,41 @@ test('the summary names the gravest state, and the cost of the next failure', ()
   assert.equal(of({total: 3}, undefined, [{result: 'fail'}]), 'All 3 queues work, but a check fails.');
 });
 
+test('the summary never says that all is well above dead letters or a backlog without a consumer', () => {
+  const host = id => ({host: {id, alive: true, raftCutFrom: [], peerCutFrom: []}});
+  const fleet = {queues: {total: 5}, findings: [], cards: [], nextLoss: [], hosts: [1, 2, 3].map(host)};
+  const failing = (dead, idle, queues = []) => ({dead, viewCounts: [5, 0, 0, 0, 0, idle], queues});
+  const card = queue => ({cards: [{queue: {deadLetterSources: [], concerns: [], ...queue}}]});
+  const of = (more, list) => summary({...fleet, ...more}, list);
+  assert.equal(of({}, failing(0n, 0)), 'All 5 queues work, and any one host can stop without harm.');
+  assert.equal(of({}, failing(26n, 3)), '26 messages are dead letters and 3 queues have a backlog without a consumer.');
+  assert.equal(of({hosts: [host(1)]}, failing(1n, 0)), '1 message is a dead letter.');
+  assert.equal(of({}, failing(0n, 0, [{deadLetterQueues: ['dlq']}])), 'Dead letters wait in a dead-letter queue.');
+  assert.equal(of(card({concerns: ['dead'], load: {dead: 2n}})), '2 messages are dead letters.');
+  assert.equal(of(card({concerns: ['no-consumer']})), '1 queue has a backlog without a consumer.');
+  assert.equal(of(card({concerns: ['no-consumer'], deadLetterSources: ['mail']})),
+    'Dead letters wait in a dead-letter queue.');
+  assert.equal(of({findings: [{check: 'unhandled'}, {check: 'suspects'}, {result: 'fail'}]}),
+    'Some jobs have no handler and workers keep crashing. A check fails.');
+  assert.equal(of({queues: {total: 5, atRisk: 2}, nextLoss: [{host: 1, stopped: 2, readOnly: 0}]}, failing(2n, 0)),
+    '2 messages are dead letters. 2 of 5 queues would fail if host 1 stopped.');
+});
+
+test('the search finds a job id in what is pasted from a log', () => {
+  for (const text of [
+    'mail/0/17', '  "mail/0/17", ', "'mail/0/17'", 'job=mail/0/17', 'job="mail/0/17"', '"job": "mail/0/17",',
+    '2030/01/02 15:04:05 WARN job failed kind=a job=mail/0/17 attempt=2', '{"msg":"failed","job":"mail/0/17"}',
+    'Job mail/0/17 has failed.',
+  ]) assert.deepEqual(jobIn(text), {tenant: undefined, id: 'mail/0/17'}, text);
+  assert.deepEqual(jobIn('job=acme/a.b-c/3/9@1700'), {tenant: 'acme', id: 'a.b-c/3/9@1700'});
+  for (const text of ['', 'mail', 'acme/mail', 'mail/0', 'mail/0/x', 'job=mail/0/17x', '2030/01/02 15:04:05 WARN']) {
+    assert.equal(jobIn(text), undefined, text);
+  }
+});
+
 test('the summary names a sick host and a bad link', () => {
   const sound = {alive: true, health: 'healthy', healthCause: '', raftCutFrom: [], peerCutFrom: [], raftSlowWith: []};
-  const of = (...hosts) => summary({queues: {total: 0}, hosts: [1, 2, 3].map(id =>
+  const of = (...hosts) => summary({queues: {total: 0}, findings: [], cards: [], hosts: [1, 2, 3].map(id =>
     ({host: {id, ...sound, ...hosts[id - 1]}}))}).replace('There is no queue yet.', '');
   const cutFrom = id => ({raftCutFrom: [id], peerCutFrom: [id]});
   assert.equal(of(), '');
@@ -163,7 +196,7 @@ test('a filter is written as the command line takes it', () => {
 test('a strict queue with two full replicas is no warning in a whole fleet', () => {
   const hosts = [1, 2, 3].map(id => ({host: {id, alive: true, raftCutFrom: [], peerCutFrom: []}}));
   const nextLoss = [1, 1, 0].map((readOnly, i) => ({host: i + 1, stopped: 0, readOnly}));
-  assert.equal(summary({queues: {total: 2, atRisk: 1}, findings: [{result: 'warn'}], nextLoss, hosts}),
+  assert.equal(summary({queues: {total: 2, atRisk: 1}, findings: [{result: 'warn'}], cards: [], nextLoss, hosts}),
     'Both queues work, and deliveries continue if any one host stops.');
 });
 

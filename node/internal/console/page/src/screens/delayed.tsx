@@ -9,7 +9,7 @@ import {usePoll} from '../poll';
 import {messagesOnAPage} from '../search';
 import {shownBodyBytes} from '../text';
 import {Act} from '../ui/dialog';
-import {addressColumn, Bytes, MessageDetail, messageId} from '../ui/message';
+import {addressColumn, Bytes, jobFact, MessageDetail, messageId} from '../ui/message';
 import {Command, Hint, Loaded, QueueLink, Section, Time, Unit} from '../ui/parts';
 import {Pager, Table, useCursors} from '../ui/table';
 import {QueuePicker} from './picker';
@@ -22,7 +22,8 @@ function Open({queue, message, partitions}: {queue: QueueRef; message: DelayedMe
   const poll = usePoll(request, o => api.admin.browse(request, of(queue, o)), {version: 'a body never changes'});
   return <div>
     <Loaded poll={poll}>{({messages: [found]}) => found?.address === address
-      ? <MessageDetail message={found} facts={[['Published', <Time at={found.publishedUnixMs}/>]]}/>
+      ? <MessageDetail queue={queue} message={found}
+        facts={[jobFact(queue, found), ['Published', <Time at={found.publishedUnixMs}/>]]}/>
       : <Hint>Message {address} is gone.</Hint>}
     </Loaded>
     {may(fleet, 'admin', queue) && message.visibleUnixMs > fleet.nowUnixMs && <div class="acts">

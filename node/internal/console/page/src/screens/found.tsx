@@ -11,7 +11,7 @@ import {refreshAll} from '../poll';
 import {cheapSearch, messagesOnAPage, type Place, type Run, type Search, states, useSearch} from '../search';
 import {Act} from '../ui/dialog';
 import {
-  addressColumn, bodyColumn, errorColumn, headerOf, keyColumn, kindColumn, MessageDetail, messageId,
+  addressColumn, bodyColumn, errorColumn, headerOf, jobFact, keyColumn, kindColumn, MessageDetail, messageId,
 } from '../ui/message';
 import {Command, Hint, ProblemText, Time, Unit, UserText} from '../ui/parts';
 import {selectColumn, useSelection} from '../ui/select';
@@ -73,7 +73,8 @@ interface Props {
 }
 
 function Detail({m, queue, partitions, search: {group}}: Props & {m: Row}) {
-  return <MessageDetail message={m} facts={[
+  return <MessageDetail queue={queue} message={m} facts={[
+    jobFact(queue, m),
     ['State', m.state !== MessageState.UNSPECIFIED && `${states.get(m.state) ?? ''} in ${group}`],
     ['Leased by', m.consumer && <UserText text={m.consumer}/>],
     ['Failed attempts', m.attempts > 0 && num(m.attempts)],

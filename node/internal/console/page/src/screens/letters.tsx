@@ -10,7 +10,9 @@ import {movedBy} from '../lists';
 import {current, usePoll} from '../poll';
 import {messagesOnAPage, type Place, turn} from '../search';
 import {Act} from '../ui/dialog';
-import {addressColumn, bodyColumn, errorColumn, kindColumn, MessageDetail, messageId} from '../ui/message';
+import {
+  addressColumn, bodyColumn, errorColumn, jobFact, kindColumn, MessageDetail, messageId, ownHeaders,
+} from '../ui/message';
 import {Hint, Loaded, ProblemText, QueueLink, Section, Time, Unit, UserText} from '../ui/parts';
 import {selectColumn, useSelection} from '../ui/select';
 import {Pager, Table, useCursors} from '../ui/table';
@@ -56,10 +58,11 @@ interface Props {
   version: string;
 }
 
-function Detail({letter: m, moved}: {letter: DeadLetter; moved: boolean}) {
+function Detail({queue, letter: m, moved}: {queue: QueueRef; letter: DeadLetter; moved: boolean}) {
   // The facts already say what the headers of a moved dead letter do.
-  const headers = m.headers.filter(h => !moved || !/^tierq-(dead|first)-/.test(h.name));
-  return <MessageDetail message={{...m, headers}} facts={[
+  const headers = moved ? ownHeaders(m) : m.headers;
+  return <MessageDetail queue={queue} message={{...m, headers}} facts={[
+    jobFact(queue, m),
     ['Last error', <Reason text={m.reason}/>],
     ['Failed attempts', num(m.attempts)],
     ['First failure', m.firstFailureUnixMs > 0 && <Time at={m.firstFailureUnixMs}/>],
@@ -84,7 +87,8 @@ function Page({selection, group, letters, moved, children}: Omit<Props, 'version
   };
   return <>
     <Table label={moved ? 'Moved dead letters' : 'Dead letters'} class="picks jobs" rows={letters} id={messageId}
-      selected={open} detail={m => <Detail letter={m} moved={moved}/>} empty="This page has no dead letter." columns={[
+      selected={open} detail={m => <Detail queue={selection.queue} letter={m} moved={moved}/>}
+      empty="This page has no dead letter." columns={[
         admin ? selectColumn(rows, address) : address,
         kindColumn(letters),
         {title: 'Attempts', class: 'whole attempts', cell: m => num(m.attempts)},

@@ -1,10 +1,10 @@
-import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
+import {type ListQueueStatsResponse, type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {api} from '../api';
 import {may, useFleet} from '../fleet';
 import {age, list, num, plural} from '../format';
 import {runs} from '../health';
-import {usePoll} from '../poll';
+import {type Polled, usePoll} from '../poll';
 import {href, listHref} from '../route';
 import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
@@ -29,9 +29,7 @@ function Needs() {
   </Section>;
 }
 
-function Failing() {
-  const request = {allTenants: true, view: QueueView.FAILING, sort: 'retrying', descending: true, limit: 8};
-  const poll = usePoll('failing', o => api.monitor.listQueueStats(request, o), {everyMs: 3000});
+function Failing({poll}: {poll: Polled<ListQueueStatsResponse>}) {
   return <Section title="Failing messages"><Loaded poll={poll}>{({queues, matched, withoutLoad}) => <>
     <Table label="Failing messages" rows={queues} id={q => `${q.tenant}/${q.name}`}
       empty={`No message is retrying or dead${withoutLoad > 0 ? ' in the queues that report' : ''}.`} columns={[
@@ -86,13 +84,15 @@ function LastBackup() {
 
 export function Overview() {
   const fleet = useFleet();
+  const request = {allTenants: true, view: QueueView.FAILING, sort: 'retrying', descending: true, limit: 8};
+  const failing = usePoll('failing', o => api.monitor.listQueueStats(request, o), {everyMs: 3000});
   return <>
     <div class="say">
-      <h1>{summary(fleet)}</h1>
+      <h1>{summary(fleet, failing.data)}</h1>
       {!fleet.queues?.total && may(fleet, 'admin') &&
         <div class="acts"><Act kind="main" action={() => createQueue(fleet)}>Create a queue</Act></div>}
     </div>
-    <div class="cols"><div><Needs/><Failing/></div><NextLosses/></div>
+    <div class="cols"><div><Needs/><Failing poll={failing}/></div><NextLosses/></div>
     <History/>
     <div class="cols">
       <Section title="Hosts"><HostTable brief/><LastBackup/></Section>

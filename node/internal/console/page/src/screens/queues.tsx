@@ -4,10 +4,11 @@ import {api} from '../api';
 import {concernsOf} from '../concerns';
 import {may, useFleet} from '../fleet';
 import {plural, short} from '../format';
+import {jobIn} from '../jobid';
 import {current, usePoll} from '../poll';
-import {changed, listHref, pageOf, queueHref} from '../route';
+import {changed, jobHref, listHref, pageOf, queueHref} from '../route';
 import {Act} from '../ui/dialog';
-import {Loaded, NameFilter, QueueLink, Tabs} from '../ui/parts';
+import {Hint, Loaded, NameFilter, QueueLink, Tabs} from '../ui/parts';
 import {Spark} from '../ui/plot';
 import {DeadCount, linked, oldest, rate, State} from '../ui/stats';
 import {type Column, Pages, Table} from '../ui/table';
@@ -71,6 +72,7 @@ export function Queues({params}: {params: URLSearchParams}) {
   const request = {search, view, sort, descending: down === 'down', offset: (page - 1) * pageSize, limit: pageSize};
   const poll = usePoll(request, o => api.monitor.listQueueStats({...request, allTenants: true}, o), {keep: true});
   const counts = current(poll);
+  const job = jobIn(search);
   return <>
     <div class="bar-top">
       <h1>Queues</h1>
@@ -82,6 +84,7 @@ export function Queues({params}: {params: URLSearchParams}) {
       <p class="count" role="status">{counts && plural(counts.matched, 'queue')}</p>
       {may(fleet, 'admin') && <Act action={() => createQueue(fleet)}>Create a queue</Act>}
     </div>
+    {job && <Hint>This is a job's id: <a href={jobHref(job.tenant, job.id)}>open the job</a>.</Hint>}
     <Loaded poll={poll}>{list => <>
       <Table label="Queues" class="queues" columns={sortable(sort, request.descending)} rows={list.queues}
         id={q => `${q.tenant}/${q.name}`} empty={fleet.queues?.total ? 'No queue matches.' : 'There is no queue yet.'}/>

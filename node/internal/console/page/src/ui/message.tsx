@@ -1,7 +1,10 @@
 import type {ComponentChildren} from 'preact';
 
 import type {Header} from '../../gen/tierq/v1/tierq_pb';
+import type {QueueRef} from '../api';
 import {bytes} from '../format';
+import {jobId} from '../jobid';
+import {jobHref} from '../route';
 import {decode, preview, readable, shownBodyBytes, traceId, visible} from '../text';
 import {Facts, Hint, Unit, UserText} from './parts';
 import {useSQSMessageId} from './sqs';
@@ -38,6 +41,10 @@ export function headerOf(m: Pick<Shown, 'headers'>, name: string): string {
   return value ? decode(value) ?? preview(value) : '';
 }
 
+/** The headers without those that a move to a dead-letter queue has added. */
+export const ownHeaders = (m: Pick<Shown, 'headers'>): Header[] =>
+  m.headers.filter(h => !/^tierq-(dead|first)-/.test(h.name));
+
 /** The job library keeps a job's kind in this header. */
 const kindOf = (m: Shown) => headerOf(m, 'kind').slice(0, 256);
 
@@ -54,16 +61,24 @@ export const errorColumn = (rows: {reason: string}[]): Column<{reason: string}> 
 
 export const bodyColumn: Column<Shown> = {title: 'Body', class: 'clip body', cell: m => <Bytes data={m.body}/>};
 
+export const JobLink = ({tenant, id}: {tenant: string; id: string}) =>
+  <a class="job-id" href={jobHref(tenant, id)}>{visible(id)}</a>;
+
+/** The fact that leads from an opened message to the page of its job. */
+export const jobFact = (queue: QueueRef, m: Pick<Shown, 'address' | 'partition'>): [string, ComponentChildren] =>
+  ['Job id', <JobLink tenant={queue.tenant} id={jobId(queue.name, m)}/>];
+
 interface Props {
+  queue: QueueRef;
   message: Shown;
   facts?: [string, ComponentChildren][];
   children?: ComponentChildren;
 }
 
-export function MessageDetail({message: m, facts = [], children}: Props) {
+export function MessageDetail({queue, message: m, facts = [], children}: Props) {
   const size = Number(m.bodyBytes ?? m.body.length);
   const body = readable(m.body, size);
-  const sqsId = useSQSMessageId(m);
+  const sqsId = useSQSMessageId(queue, m);
   return <div class="detail">
     <div>
       <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>

@@ -1,10 +1,7 @@
 // What the SQS API tells of a queue and of a message.
 import type {Header} from '../../gen/tierq/v1/tierq_pb';
-import {api, of} from '../api';
-import {queueAt, useFleet} from '../fleet';
+import {api, of, type QueueRef} from '../api';
 import {current, usePoll} from '../poll';
-import {route} from '../route';
-import {useStore} from '../store';
 import {Facts, Section, UserText} from './parts';
 
 export function SQSAttributes({attributes}: {attributes: Record<string, string>}) {
@@ -14,14 +11,13 @@ export function SQSAttributes({attributes}: {attributes: Record<string, string>}
   </Section>;
 }
 
-/** The id of a message on the screen of a queue. The id is empty unless the queue is one of SQS. */
-export function useSQSMessageId(m: {partition: number; address: bigint; headers: Header[]}): string {
-  const queue = queueAt(useStore(route), useFleet());
+/** The id of a message of a queue. The id is empty unless the queue is one of SQS. */
+export function useSQSMessageId(queue: QueueRef, m: {partition: number; address: bigint; headers: Header[]}): string {
   const firstId = new TextDecoder().decode(m.headers.find(h => h.name === 'tierq-first-id')?.value);
-  // The first id alone names a letter, which may lie in another queue than the screen's.
+  // The first id alone names a letter, which may lie in another queue than this one.
   const partition = /^\d+-\d+$/.test(firstId) ? 0 : m.partition;
-  const request = {queue: queue?.name, partition, address: m.address, firstId};
-  const poll = usePoll([queue, request], async o => queue && api.monitor.getSQSMessageID(request, of(queue, o)),
+  const request = {queue: queue.name, partition, address: m.address, firstId};
+  const poll = usePoll([queue, request], o => api.monitor.getSQSMessageID(request, of(queue, o)),
     {version: 'an id never changes', lasting: problem => problem.unsupported});
   return current(poll)?.messageId ?? '';
 }
