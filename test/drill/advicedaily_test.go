@@ -367,6 +367,7 @@ func adviseOnTyping(a *advising) {
 	a.do("tierq queue create $Q; tierq group create $Q '$default' --home 1; seq 2 | tierq send $Q --lines")
 	a.set("GROUP", "$default")
 	for _, c := range [][2]string{
+		{"tierq browse $T/orders/0/1", "RefuseJobID: job"},
 		{"tierq lookup $Q x 1", "lookupCommand: browse"},
 		{"tierq dead redrive $Q x", "dead.go args: dead list"},
 		{"tierq dead status $Q x", "withRedrives: dead status"},

@@ -30,6 +30,8 @@ type examined struct {
 	standing *tierqv1.CheckStatusResponse
 	digests  []*tierqv1.ReplicaDigest
 	warnings []*tierqv1.HostWarning // of host 1
+	// unconsumed has the groups that a survey has found without a consumer.
+	unconsumed []string
 }
 
 // staged returns the details and the remedies of the doctor for a real reading that stage has changed.
@@ -47,12 +49,14 @@ func (a *advising) staged(stage func(*examined)) string {
 	r.p.QuorumState, r.p.DataCopies = 0, 2 // Only the leader's host knows them.
 	stage(r)
 
-	e, partition := &doctor.Examination{AllTenants: true}, doctor.Partition{Tenant: a.tenant, Queue: "orders"}
+	e := &doctor.Examination{AllTenants: true, Now: time.Now()}
+	partition := doctor.Partition{Tenant: a.tenant, Queue: "orders"}
 	e.Fleet(r.status)
 	e.Warnings(1, r.warnings)
 	e.Hosts(r.hosts)
 	e.Tenants(r.tenants)
 	e.Queue(a.tenant, r.q, r.q.Groups)
+	e.Consumers(a.tenant, &tierqv1.QueueStats{Name: "orders", GroupsWithoutConsumer: r.unconsumed})
 	e.Growths(a.tenant, "orders", r.growths)
 	e.NextLoss(a.tenant, r.q)
 	e.Standing(partition, r.standing)
@@ -136,6 +140,13 @@ func adviseOnRareFindings(a *advising) {
 		stagedLook{"hosts.go Fleet: events", func(r *examined) {
 			r.status.Hosts[1].Alive, r.status.Hosts[1].Refused = false, true
 			r.status.Hosts[1].Health = tierqv1.HealthGone
+		}},
+		stagedLook{"consumerMissing: group consumers", func(r *examined) { r.unconsumed = []string{r.g.Name} }},
+		stagedLook{"jobsUnhandled: browse", func(r *examined) {
+			r.g.Account = &tierqv1.GroupAccount{Unhandled: 1, UnhandledSinceUnixMs: 1}
+		}},
+		stagedLook{"jobsSuspected: browse, jobsSuspected: message retry", func(r *examined) {
+			r.g.Account = &tierqv1.GroupAccount{Suspects: 1} // The retry matches nothing here; RB-28 has real suspects.
 		}},
 		stagedLook{"groupUnread: group explain", func(r *examined) {
 			r.g.Unfinished, r.g.OldestAgeMs = 1000, uint64(time.Hour.Milliseconds())

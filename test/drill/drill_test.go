@@ -66,6 +66,8 @@ var drills = []drill{
 	{"RB-16", []string{"look", "cancel", "create", "over"}, drillGrowth, shared, ""},
 	{"RB-17", []string{"look", "accept", "over"}, drillClock, shared, ""},
 	{"RB-26", []string{"look", "refuse", "over"}, drillUnprocessed, shared, ""},
+	{"RB-27", []string{"look", "retry", "over"}, drillUnhandled, shared, ""},
+	{"RB-28", []string{"look", "retry", "over"}, drillSuspects, shared, ""},
 	{"RB-1", []string{"look", "over"}, drillReadOnly, long, "no-outcome"},
 	{"RB-2", []string{"look", "verify", "replace", "over"}, drillDivergent, long, ""},
 	{"RB-2", []string{"look", "check", "rebuild", "over"}, drillUndecided, forged, "undecided"},

@@ -79,23 +79,28 @@ func settleAck(a *cli.App) *cobra.Command {
 		})
 	c.Flags().BoolVar(&o.AcrossHomes, "across-homes", false,
 		"also accept a receipt from a host that has crashed, unless the message was redelivered")
+	c.Flags().BoolVar(&o.Late, "late", false,
+		"finish the message even if it was nacked, was redelivered, or is a dead letter in its group")
 	return c
 }
 
+const detailHelp = "stack or output for the job's history, which keeps its first and last 4 KiB"
+
 func settleNack(a *cli.App) *cobra.Command {
 	var delay time.Duration
-	var reason string
+	var f client.Failure
 	c := settleOne(a, "nack", "report a failed attempt, so that the messages are retried", func() error {
 		if delay < -1 || delay > 365*24*time.Hour {
 			return cli.Usagef("--delay must be 0 up to the queue's --max-delay, which is at most 365d")
 		}
 		return nil
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
-		return c.Nack(ctx, queue, group, delay, reason, receipts...)
+		return c.NackWith(ctx, queue, group, delay, f, receipts...)
 	})
 	c.Flags().DurationVar(&delay, "delay", -1,
 		"delay before the messages are redelivered (default: the group's backoff)")
-	c.Flags().StringVar(&reason, "reason", "", "failure reason, shown with the retrying message or dead letter")
+	c.Flags().StringVar(&f.Reason, "reason", "", "failure reason, shown with the retrying message or dead letter")
+	c.Flags().StringVar(&f.Detail, "detail", "", detailHelp)
 	return c
 }
 
@@ -124,12 +129,13 @@ func settleRelease(a *cli.App) *cobra.Command {
 }
 
 func settleReject(a *cli.App) *cobra.Command {
-	var reason string
+	var f client.Failure
 	c := settleOne(a, "reject", "move messages to the dead letters now, without further attempts", noCheck,
 		func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
-			return c.Reject(ctx, queue, group, reason, receipts...)
+			return c.RejectWith(ctx, queue, group, f, receipts...)
 		})
-	c.Flags().StringVar(&reason, "reason", "", "failure reason, shown with the dead letter")
+	c.Flags().StringVar(&f.Reason, "reason", "", "failure reason, shown with the dead letter")
+	c.Flags().StringVar(&f.Detail, "detail", "", detailHelp)
 	return c
 }
 
