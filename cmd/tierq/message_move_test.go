@@ -57,6 +57,7 @@ func testAMovedMessageIsWhole(t *testing.T) {
 
 	p.prints(moved(1), moveAll)
 	got := p.only("new")
+	want.IdempotencyKey = fmt.Sprint("q/0/1@", want.PublishedUnixMs)
 	want.PublishedUnixMs, want.ProducerId, want.Seq = got.PublishedUnixMs, 0, 0
 	want.Partition = tierqv1.PartitionOfKey(want.Key, 3)
 	require.True(t, proto.Equal(want, got), "%v\n%v", want, got)

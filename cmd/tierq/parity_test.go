@@ -357,7 +357,8 @@ func (w *twin) inGo(call string, args []string) (any, error) {
 var placeFields = regexp.MustCompile(`^(.*(address|partition|shard|epoch|unixms|agems|timestamp|api|host|index)|` +
 	`(queue|message|producer|fleet)?id|.*(held|left)ms|partitions|parts|receipt(handle)?|floor|blockedby|purgedto|` +
 	`next|nextcursor|home|leader|published|due|died|deadat|notbefore|leaseends|producer(string)?|seq(string)?|` +
-	`sequencenumber|taskhandle|waitinghistory|.*persecond|datacopies|elsewhere|replicas|value|homestate|seconds)$`)
+	`sequencenumber|taskhandle|waitinghistory|.*persecond|datacopies|elsewhere|replicas|value|homestate|seconds|` +
+	`idempotencykey)$`)
 
 // warnsOfLag says whether a field is the warning FOLLOWER_LAG, by name or number. Any replica may lag for a moment.
 func warnsOfLag(name string, value any) bool {

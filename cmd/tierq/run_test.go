@@ -288,7 +288,8 @@ func testReceive(t *testing.T) {
 	s.fleet.ExpireLeases("q", "$default")
 	out, errs, exit = s.run("receive", "q", "--max", "2", "--output", "json", "--ack")
 	require.Equal(t, exitOK, exit)
-	require.Contains(t, out, `{"address":1,"receipt":"r.1.2.4","attempt":1,"published":"2023-11-14T22:13:20.001Z","body":"one"}`)
+	require.Contains(t, out, `{"address":1,"receipt":"r.1.2.4","attempt":1,"published":"2023-11-14T22:13:20.001Z",`+
+		`"body":"one","id":"q/0/1"}`)
 	require.Equal(t, 2, strings.Count(out, "\n"))
 	require.Equal(t, "received 2, acked 2, refused acks 0, acks of unknown outcome 0\n", errs)
 

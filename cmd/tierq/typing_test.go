@@ -268,9 +268,10 @@ func typeJSON(f *tokenFleet) {
 	f.reject("default", "json")
 	f.typeIn(
 		typed{line: "dead list json --group g --json", out: `"key":"k",` + headers},
-		typed{line: "receive json --group g --json --wait 20s", out: `"key_base64":"/g==",` + headers + `,"body":"x"}`},
+		typed{line: "receive json --group g --json --wait 20s",
+			out: `"key_base64":"/g==",` + headers + `,"body":"x","id":"json/0/2"}`},
 		typed{line: send + "k"},
-		typed{line: "receive json --group g --json --wait 20s", out: `"key_base64":"aw==",.*"key":"k"}`},
+		typed{line: "receive json --group g --json --wait 20s", out: `"key_base64":"aw==",.*"key":"k","id":"json/0/3"}`},
 		typed{line: "lookup json --json " + f.rows("producer_string seq_string", "browse json")[0],
 			out: `"outcome":"stored"`},
 		typed{line: "queue configure json --max-bytes 1EiB --json", out: `"max_bytes_string":"1152921504606846976"}`},
