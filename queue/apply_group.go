@@ -17,8 +17,8 @@ const MaxGroups = 1024
 // Create: epoch 1. The same create again answers the group as it is; another configuration or start under the name
 // is refused with GroupExistsMismatch; LimitReached beyond MaxGroups. From LevelCollect on, the messages that a work
 // queue's first group skips are kept for SetUpMs.
-// Delete: range deletes, and a walk over the histories; UnknownGroup; MutationFenced unless the epoch is the expected one.
-// Messages that only this group held back are reclaimed by Retention commands. From LevelEnds on, those that the
+// Delete: range deletes, and a walk over the histories; UnknownGroup; MutationFenced unless the epoch is the expected
+// one. Messages that only this group held back are reclaimed by Retention commands. From LevelEnds on, those that the
 // other groups' filters have refused become unmatched instead (unmatched_review.go).
 // Reset: the group starts anew, as a new group would: finished ranges, retry state, recorded leases and dead
 // letters go, epoch + 1. The home stays, and so do HomeIndex and Released: no Home has been committed. From LevelEnds

@@ -28,7 +28,8 @@ func TestAFailureJoinsTheHistory(t *testing.T) {
 	d.receive(1)
 	d.crash()
 	d.reject(d.receive(1))
-	require.Equal(t, []queue.Outcome{queue.OutcomeFailed, queue.OutcomeExpired, queue.OutcomeRejected}, outcomes(d.job(1)))
+	want := []queue.Outcome{queue.OutcomeFailed, queue.OutcomeExpired, queue.OutcomeRejected}
+	require.Equal(t, want, outcomes(d.job(1)))
 }
 
 func TestManyDetailsTakeSeveralCommands(t *testing.T) {

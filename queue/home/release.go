@@ -69,8 +69,8 @@ func (k *Keeper) checkRelease(group string, o ReleaseOptions) error {
 	return nil
 }
 
-// release gives a message back without counting. If nothing else changes, a lease that apply has no record of, and never will,
-// is a matter of the ledger alone, unless the state lacks the tokens that it has spent.
+// release gives a message back without counting. If nothing else changes, a lease that apply has no record of,
+// and never will, is a matter of the ledger alone, unless the state lacks the tokens that it has spent.
 //
 // A release with a delay is always an Expire entry, which stores the delay at every format level.
 func (l *Ledger) release(r Receipt, o ReleaseOptions, by ref, at moment) code.Code {

@@ -337,8 +337,8 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 	return nil
 }
 
-// failed takes a recorded failure or loss. An ack that came while the run-out was being recorded is honoured: nobody has had
-// the message since.
+// failed takes a recorded failure or loss. An ack that came while the run-out was being recorded is honoured:
+// nobody has had the message since.
 func (l *Ledger) failed(o *op, now time.Duration) {
 	e := o.e
 	counted := o.expire.Kind == queue.ExpireUpdate

@@ -121,7 +121,8 @@ func (l *Ledger) compact() {
 	l.closed.items, l.leases.items = refit(l.closed.items), refit(l.leases.items)
 	l.acks.waiting, l.expires.waiting = refit(l.acks.waiting), refit(l.expires.waiting)
 	l.recheck = refit(l.recheck)
-	l.suspects.waiting.items, l.suspects.isolated.items = refit(l.suspects.waiting.items), refit(l.suspects.isolated.items)
+	l.suspects.waiting.items = refit(l.suspects.waiting.items)
+	l.suspects.isolated.items = refit(l.suspects.isolated.items)
 	for _, lv := range l.levels.inOrder {
 		lv.timed.items, lv.noisy.items = refit(lv.timed.items), refit(lv.noisy.items)
 		for _, b := range [...]*buffer{&lv.fresh, &lv.due} {

@@ -175,13 +175,15 @@ func (m movedLetters) page(ctx context.Context, from place, most int, bodies boo
 
 // remove takes letters out of the dead-letter queue, and counts those that were still there. movedTo has the new ids
 // of the letters that have returned.
-func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter, movedTo map[place]string) (uint64, error) {
+func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter,
+	movedTo map[place]string) (uint64, error) {
 	moves := make([][]queue.Move, len(from.Shards))
 	addresses, errs := make([][]queue.Address, len(from.Shards)), make([]error, len(from.Shards))
 	for _, l := range letters {
 		addresses[l.GetPartition()] = append(addresses[l.GetPartition()], queue.Address(l.GetAddress()))
 		if to := movedTo[l.place()]; to != "" {
-			moves[l.GetPartition()] = append(moves[l.GetPartition()], queue.Move{Address: queue.Address(l.GetAddress()), To: to})
+			move := queue.Move{Address: queue.Address(l.GetAddress()), To: to}
+			moves[l.GetPartition()] = append(moves[l.GetPartition()], move)
 		}
 	}
 	var removed atomic.Uint64

@@ -153,7 +153,8 @@ func (t moveTarget) storeShare(ctx context.Context, partition uint32, s *share, 
 	}
 	for i := 0; err == nil && i < len(s.originals); i++ {
 		to := queue.JobID(t.queue.Name, partition, res.Publishes[0].Messages[i].Address)
-		s.moves = append(s.moves, queue.Move{Address: queue.Address(s.originals[i].GetAddress()), Group: t.move.Group, To: to})
+		from := queue.Address(s.originals[i].GetAddress())
+		s.moves = append(s.moves, queue.Move{Address: from, Group: t.move.Group, To: to})
 	}
 	if buries && (err == nil || absent) {
 		in.resume(ctx)

@@ -277,7 +277,8 @@ func (r *redrive) requeue(ctx context.Context, run []spot) error {
 		p.Messages = append(p.Messages, queue.Message{Seq: queue.Seq(s.died.address)})
 	}
 	stored, err := r.carryTo(ctx, r.source, run[0].died.partition, p)
-	if r.at.Redriven += uint64(len(stored)); err == nil || code.Is(err, code.Skipped) { // The next step finds it elsewhere.
+	r.at.Redriven += uint64(len(stored))
+	if err == nil || code.Is(err, code.Skipped) { // The next step finds it elsewhere.
 		r.window, r.doubt = min(2*r.window, r.widest()), false
 		return nil
 	}

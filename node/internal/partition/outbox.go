@@ -48,7 +48,8 @@ func (p *Partition) KeepsPasts(ctx context.Context) bool {
 }
 
 // RemoveLetters purges single messages of a dead-letter queue and records where messages have moved, on any replica.
-func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address, moves ...queue.Move) (queue.Result, error) {
+func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address,
+	moves ...queue.Move) (queue.Result, error) {
 	if err := p.needLevel(ctx, queue.LevelLimits, "removals of dead letters"); err != nil {
 		return queue.Result{}, err
 	}
