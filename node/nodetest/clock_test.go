@@ -87,12 +87,13 @@ func testRunningHandlerLosesItsLease(t *testing.T) {
 	r.publish(client.Message{})
 	<-runs
 	r.Advance(time.Hour)
+	dead, _, err := r.Client.ListDeadLetters(t.Context(), "q", "g", 0, 10)
 	close(finish)
 	stop()
-	dead, _, err := r.Client.ListDeadLetters(t.Context(), "q", "g", 0, 10)
 	require.NoError(t, err)
 	require.Len(t, dead, 1)
 	require.Equal(t, "lease ran out", dead[0].Reason)
+	require.Zero(t, r.group().GetDead(), "the late success counts")
 }
 
 func TestRetriesUpToTheDeadLetterQueue(t *testing.T) {
