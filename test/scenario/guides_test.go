@@ -42,7 +42,7 @@ func TestGuides(t *testing.T) {
 	here := strings.NewReplacer("go build -o tierq ./cmd/tierq", "cp "+tierq+" tierq",
 		"localhost:7188", addrs[0], "localhost:2112", freeport.For(t), "curl -s ", "curl -sSf ")
 	pages = append(pages, "testdata/flags.sh", "../../docs/start.md", "../../README.md", "../../docs/operate/quotas.md",
-		"../../docs/reference/consumers.md")
+		"../../docs/reference/consumers.md", "../../docs/reference/attempts.md")
 	guides := make([][]block, len(pages))
 	for i, page := range pages {
 		text, err := os.ReadFile(page)
