@@ -456,7 +456,7 @@ define measure.bench-filters
 	$(TEST_ALL) -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
 endef
 
-## the histories of 1,000,000 jobs that fail five times with a stack of 4 KiB; 15 minutes
+## the histories of 1,000,000 jobs that fail five times with a stack of 4 KiB; 20 minutes
 define measure.bench-history
 	$(TEST_ALL) -count=1 -timeout=60m -run TestHistoryCost -v ./test/measure -args -history=1000000
 endef
