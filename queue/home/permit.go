@@ -89,9 +89,14 @@ func (k *Keeper) GrantPermit(ctx context.Context, name string, r PermitRequest) 
 
 // placePermit notes whether the queue has got further partitions. That matters only after a loss.
 func (g *group) placePermit() {
-	if s := &g.led.suspects; !s.permit.needed && g.k.o.Siblings != nil && s.quietAt != 0 {
-		s.permit.needed = g.k.o.Siblings.Count() > 1
+	if s := &g.led.suspects; !s.permit.needed && s.quietAt != 0 {
+		s.permit.needed = g.needsPermit()
 	}
+}
+
+func (g *group) needsPermit() bool {
+	_, canAsk := g.k.o.Siblings.(PermitAsker)
+	return canAsk && g.k.o.Siblings.Count() > 1
 }
 
 // tendPermit sends the next request to partition 0, if there is something to ask or to tell. It returns when to look
@@ -118,7 +123,7 @@ func (g *group) tendPermit(now time.Duration) (again time.Duration) {
 	name, quietAt := g.info.Name, s.quietAt
 	r.Partition = l.reader.Meta().Options.Partition
 	p.asking = g.k.spawn(func() {
-		granted, err := g.k.o.Siblings.AskPermit(g.k.ctx, name, r)
+		granted, err := g.k.o.Siblings.(PermitAsker).AskPermit(g.k.ctx, name, r)
 		if code.Is(err, code.UnknownGroup) { // The group has only some partitions, and must not stall in those.
 			granted, err = r.Want || r.InUse, nil
 		}

@@ -17,6 +17,10 @@ type Siblings interface {
 	TakeTokens(ctx context.Context, group string, r TokenRequest) (TokenGrant, error)
 	// SendHold calls CopyHold at the home in a partition, with the keeper's partition as the source.
 	SendHold(ctx context.Context, group string, to int) error
+}
+
+// PermitAsker is what Siblings may offer too. Without it, each partition isolates its suspects by itself.
+type PermitAsker interface {
 	// AskPermit calls GrantPermit at the home in partition 0.
 	AskPermit(ctx context.Context, group string, r PermitRequest) (bool, error)
 }
@@ -81,7 +85,7 @@ func (g *group) joinSiblings(l *Ledger) {
 	if SharesRates(&meta) {
 		l.limits = newLimiter(g.info.Config.Limits, 1, now)
 	}
-	l.limits.hasSiblings, l.suspects.permit.needed = true, g.k.o.Siblings.Count() > 1
+	l.limits.hasSiblings, l.suspects.permit.needed = true, g.needsPermit()
 	l.limits.place(&meta, now)
 }
 

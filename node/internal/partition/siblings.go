@@ -21,6 +21,7 @@ const (
 // (node/internal/fleet/DESIGN.md#rates-and-holds).
 type Siblings interface {
 	home.Siblings
+	home.PermitAsker
 	// FirstLimit is GroupLimit in partition 0. It wakes nothing.
 	FirstLimit(ctx context.Context, group string) (home.GroupLimit, error)
 }
