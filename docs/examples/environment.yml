@@ -13,3 +13,17 @@ dependencies:
   - nodejs=24
   - grpcurl
   - traefik=3
+  # For the integrations, and the applications in apps/.
+  - django=6.0
+  - fastapi-core
+  - flask=3.1
+  - flask-sqlalchemy
+  - gevent
+  - gunicorn
+  - opentelemetry-sdk
+  - postgresql=18
+  - prometheus_client
+  - psycopg=3.3
+  - pydantic
+  - sentry-sdk
+  - uvicorn
