@@ -129,6 +129,12 @@ func (n *Node) carry(ctx context.Context, shard uint64, c queue.Command) (queue.
 	return res, causeOf(err)
 }
 
+// deleteMessage is an api.DeleteMessageFunc.
+func (n *Node) deleteMessage(ctx context.Context, shard uint64, a queue.Address) (deleted bool, _ error) {
+	res, err := n.carry(ctx, shard, &queue.Retention{Stamp: 1, Remove: []queue.Address{a}})
+	return len(res.Acks) == 1 && res.Acks[0] == queue.AckDone, err
+}
+
 // causeOf returns the refusal inside an *api.ElsewhereError, and any other error as it is.
 func causeOf(err error) error {
 	if where, ok := errors.AsType[*api.ElsewhereError](err); ok {

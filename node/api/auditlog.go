@@ -60,9 +60,11 @@ var onlyReads = map[string]bool{
 	tierqv1connect.MessageMoveServiceCountMessageMoveProcedure: true,
 }
 
-// isAct reports whether a procedure needs an admin or an operator, and may change something.
+// isAct reports whether a procedure needs an admin or an operator, and may change something. A cancel counts too,
+// because it removes a message as a bulk action does.
 func isAct(procedure string) bool {
-	return needed[procedure]&(RoleProduce|RoleConsume) == 0 && !onlyReads[procedure]
+	return needed[procedure]&(RoleProduce|RoleConsume) == 0 && !onlyReads[procedure] ||
+		procedure == tierqv1connect.JobServiceCancelJobProcedure
 }
 
 // onlyAsks reports whether a request of an act is a dry run, or a look at the act's progress.

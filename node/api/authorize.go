@@ -31,6 +31,10 @@ type Caller struct {
 	Roles  Role
 }
 
+// cancelRoles are needed together to cancel a job. With produce alone, a publisher could remove the jobs of others,
+// whose ids are easy to guess. With consume alone, any worker could purge dead letters and delayed jobs.
+const cancelRoles = RoleProduce | RoleConsume
+
 // needed says which of the roles each call takes; any of them will do. A call that is not here takes an operator.
 var needed = map[string]Role{
 	tierqv1connect.QueueServicePublishProcedure:        RoleProduce,
@@ -71,7 +75,13 @@ var needed = map[string]Role{
 	tierqv1connect.MessageServiceFindMessagesProcedure:  RoleConsume,
 	tierqv1connect.MessageServiceActOnMessagesProcedure: RoleAdmin,
 
-	tierqv1connect.JobServiceGetJobProcedure: RoleConsume,
+	tierqv1connect.JobServiceGetJobProcedure:    RoleConsume,
+	tierqv1connect.JobServiceCancelJobProcedure: cancelRoles, // It takes both.
+
+	// A change also takes the role of the call that it amounts to.
+	tierqv1connect.DeclareServiceEnsureQueueProcedure:    RoleProduce | RoleConsume,
+	tierqv1connect.DeclareServiceEnsureGroupProcedure:    RoleConsume,
+	tierqv1connect.DeclareServiceEnsureScheduleProcedure: RoleConsume,
 
 	tierqv1connect.PreviewServicePreviewProcedure: RoleAdmin,
 
@@ -138,6 +148,9 @@ var roleNames = map[Role]string{
 
 // neededBy returns the role that a call takes, and its name.
 func neededBy(procedure string) (Role, string) {
+	if procedure == tierqv1connect.JobServiceCancelJobProcedure {
+		return cancelRoles, "produce and consume"
+	}
 	if r := needed[procedure]; r != 0 {
 		return r, roleNames[r]
 	}
@@ -147,7 +160,19 @@ func neededBy(procedure string) (Role, string) {
 // roleFor names a role that suffices for a call.
 func roleFor(r *http.Request) string {
 	_, name := neededBy(r.URL.Path)
-	return strings.TrimPrefix(name, "produce or ")
+	return strings.Replace(strings.TrimPrefix(name, "produce or "), " and ", ",", 1)
+}
+
+// suffice reports whether a caller's roles are enough for a call that takes role.
+func suffice(roles, role Role, procedure string) bool {
+	if procedure == tierqv1connect.JobServiceCancelJobProcedure {
+		return roles&role == role
+	}
+	return roles&role != 0
+}
+
+func lacksRole(name string) *code.Error {
+	return code.New(code.NotPermitted, "the token lacks the role for this: %s", name)
 }
 
 // Bearers finds who bears a token. The text is whatever a caller sent; it must not be logged.
@@ -205,8 +230,8 @@ func (d Door) authorize(r *http.Request) (Bearer, *code.Error) {
 		caller.Roles |= RoleProduce | RoleConsume
 	}
 	fleetWide := caller.Roles&RoleOperator != 0 || caller.Roles&RoleBackup != 0 && savingCalls[r.URL.Path]
-	if caller.Roles&role == 0 && !fleetWide {
-		return caller, code.New(code.NotPermitted, "the token lacks the role for this: %s", name)
+	if !suffice(caller.Roles, role, r.URL.Path) && !fleetWide {
+		return caller, lacksRole(name)
 	}
 	if tenant := r.Header.Get(tenantHeader); tenant != "" && tenant != caller.Tenant {
 		if !fleetWide {

@@ -243,6 +243,8 @@ type Delivery struct {
 	Round          uint32
 	// MaxInFlightPerKey is the limit of the group.
 	MaxInFlightPerKey uint32
+	// MaxAttempts is the group's limit of attempts, or 0 if it has none.
+	MaxAttempts uint32
 }
 
 // SettleKind is what a settle does with its leases.

@@ -99,7 +99,8 @@ func longStringCode(f protoreflect.FieldDescriptor) code.Code {
 	message := string(f.ContainingMessage().Name())
 	switch message + "." + string(f.Name()) {
 	case "CreateQueueRequest.name", "CreateGroupRequest.name", "SnapshotQueueRequest.name", "SaveShardRequest.queue",
-		"Restore.name", "Tenant.name", "DeleteTenantRequest.name", "GroupConfig.dead_letter_queue":
+		"Restore.name", "Tenant.name", "DeleteTenantRequest.name", "GroupConfig.dead_letter_queue",
+		"EnsureQueueRequest.name", "EnsureGroupRequest.name":
 		return code.InvalidName
 	case "ListEventsRequest.queue", "ListGrowthsRequest.queue": // filters
 		return code.InvalidArgument

@@ -103,5 +103,15 @@ func (g Grants) Allow(roles Role, queueName string) bool {
 	return false
 }
 
+// allowAll reports whether the grants leave each of the roles on a queue.
+func (g Grants) allowAll(roles Role, queueName string) bool {
+	for role := RoleProduce; role <= RoleAdmin; role <<= 1 {
+		if roles&role != 0 && !g.Allow(role, queueName) {
+			return false
+		}
+	}
+	return true
+}
+
 // Show reports whether the caller may know of a queue.
 func (g Grants) Show(queueName string) bool { return g.Allow(RoleProduce|RoleConsume, queueName) }

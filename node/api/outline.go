@@ -59,12 +59,12 @@ func outlineValue(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 	return v.Interface()
 }
 
-// numbersOf returns the whole numbers and flags at the top of an answer. Secrets are texts, and so stay out.
+// numbersOf returns the whole numbers, enums and flags at the top of an answer. Secrets are texts, and so stay out.
 func numbersOf(m protoreflect.Message) map[string]any {
 	out := map[string]any{}
 	for f, v := range m.Range {
 		switch v.Interface().(type) {
-		case bool, uint32, uint64:
+		case bool, uint32, uint64, protoreflect.EnumNumber:
 			out[f.TextName()] = outlineValue(f, v)
 		}
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/protobuf/proto"
@@ -28,9 +29,11 @@ func queueOf(m proto.Message) (name, field string) {
 	case interface{ GetQueue() string }:
 		return m.GetQueue(), "queue"
 	case *tierqv1.CreateQueueRequest, *tierqv1.DescribeQueueRequest, *tierqv1.LocateQueueRequest,
-		*tierqv1.DeleteQueueRequest:
+		*tierqv1.DeleteQueueRequest, *tierqv1.EnsureQueueRequest:
 		return m.(interface{ GetName() string }).GetName(), "name"
 	case *tierqv1.GetJobRequest:
+		return queueOfJob(m.GetId()), "id"
+	case *tierqv1.CancelJobRequest:
 		return queueOfJob(m.GetId()), "id"
 	case *tierqv1.ConsumeRequest:
 		return m.GetStart().GetQueue(), "start.queue"
@@ -82,6 +85,8 @@ func (s *Server) checkGrants(ctx context.Context, roles Role, m proto.Message) e
 				return err
 			}
 		}
+	case *tierqv1.CancelJobRequest:
+		return cmp.Or(Permit(ctx, field, RoleProduce, name), Permit(ctx, field, RoleConsume, name))
 	case *tierqv1.PutScheduleRequest:
 		return permitOrigin(ctx, m.GetSpec().GetHeaders())
 	case *tierqv1.CreateGroupRequest:

@@ -88,7 +88,16 @@ func (s groupService) tryHere(ctx context.Context, r Receive, size answerSize) (
 	s.giveBack(ctx, r.Queue, r.Group, rest)
 	return &tierqv1.ReceiveResponse{
 		Epoch: uint64(epoch), Messages: messages, Partitions: n, Warning: s.warning(ctx, r),
+		MaxAttempts: maxAttemptsOf(ds),
 	}, nil
+}
+
+// maxAttemptsOf returns the limit of the group that has made the deliveries, or 0 without any.
+func maxAttemptsOf(ds []Delivery) uint32 {
+	if len(ds) == 0 {
+		return 0
+	}
+	return ds[0].MaxAttempts
 }
 
 func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
@@ -346,6 +355,7 @@ func (a *anyReceive) take(p uint32, ds []Delivery, epoch uint64) (rest []*tierqv
 	if len(ds) > 0 || a.out.Epoch == 0 {
 		a.out.Epoch = epoch
 	}
+	a.out.MaxAttempts = cmp.Or(a.out.MaxAttempts, maxAttemptsOf(ds))
 	return a.addLocked(protoMessages(ds, a.r.Queue, &p))
 }
 
@@ -404,7 +414,7 @@ func (a *anyReceive) wait(ctx context.Context) error {
 			rest := protoMessages(ds, a.r.Queue, &p)
 			a.mu.Lock()
 			if len(a.out.Messages) == 0 {
-				a.out.Epoch = uint64(epoch)
+				a.out.Epoch, a.out.MaxAttempts = uint64(epoch), maxAttemptsOf(ds)
 				rest = a.addLocked(rest)
 			}
 			a.mu.Unlock()

@@ -72,6 +72,8 @@ type Server struct {
 	job         JobFunc
 	trail       Trail
 	owners      Owners
+
+	deleteMessage DeleteMessageFunc
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -114,6 +116,8 @@ type Options struct {
 	GroupHolds GroupHolds
 	// Job serves JobService; nil leaves that service out.
 	Job JobFunc
+	// DeleteMessage serves CancelJob, together with Job and Messages; nil refuses that call.
+	DeleteMessage DeleteMessageFunc
 	// Trail records the admin acts that come through a Door; nil records none.
 	Trail Trail
 	// Owners finds the tenant and the queue of an act that names only an id; it may be nil.
@@ -157,7 +161,7 @@ func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.backups, s.copyHold = backupService{o.Hold, o.RecordBackup}, o.CopyHold
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
-	s.groupHolds, s.preview, s.job = o.GroupHolds, o.Preview, o.Job
+	s.groupHolds, s.preview, s.job, s.deleteMessage = o.GroupHolds, o.Preview, o.Job, o.DeleteMessage
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -239,6 +243,7 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewBackupServiceHandler(s.backups, opts...))
 	mux.Handle(tierqv1connect.NewSnapshotServiceHandler(snapshotService{s}, opts...))
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
+	mux.Handle(tierqv1connect.NewDeclareServiceHandler(declareService{s}, opts...))
 	if s.checks != nil {
 		mux.Handle(tierqv1connect.NewCheckServiceHandler(checkService{s}, opts...))
 	}

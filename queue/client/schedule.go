@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/proto"
+	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/internal/ensure"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -47,23 +48,17 @@ type ScheduleSpec struct {
 // schedule that exists keeps a pause. After any error the call may be repeated.
 func (c *Client) EnsureSchedule(ctx context.Context, queue, name string, spec ScheduleSpec) error {
 	var u units
-	want := (&tierqv1.ScheduleSpec{
+	want := &tierqv1.ScheduleSpec{
 		Cron: spec.Cron, EveryMs: u.millis("Every", spec.Every), Zone: spec.Zone, Missed: spec.Missed,
 		SkipIfPending: spec.SkipIfPending, Body: spec.Body, Headers: wireHeaders(spec.Headers),
 		Priority: uint32(spec.Priority), TtlMs: u.millis("TTL", spec.TTL),
-	}).Canonical()
+	}
 	message := Message{Headers: spec.Headers}
 	if e := cmp.Or(u.err, checkText("a name", queue, name, spec.Cron, spec.Zone), message.check()); e != nil {
 		return e
 	}
-	have, err := c.LookUpSchedule(ctx, queue, name)
-	if err != nil {
-		return err
-	}
-	if want.Paused = have.GetSpec().GetPaused(); have == nil || !proto.Equal(have.Spec, want) {
-		_, err = c.PutSchedule(ctx, &tierqv1.PutScheduleRequest{Queue: queue, Name: name, Spec: want})
-	}
-	return err
+	warn := c.warnOf(zap.String("queue", queue), zap.String("schedule", name))
+	return ensure.Schedule(ctx, ensuring{c}, queue, name, want, warn)
 }
 
 // callSchedules is call, and explains the refusal of a host that is older than schedules.

@@ -147,6 +147,8 @@ type Delivery struct {
 	FirstDelivered queue.Stamp
 	// Reason is the last recorded failure, "" if none.
 	Reason string
+	// MaxAttempts is the group's limit of attempts, or 0 if it has none.
+	MaxAttempts uint32
 
 	lease queue.LeaseName
 }

@@ -247,8 +247,16 @@ func (l *Ledger) lend(e *entry, m queue.StoredMessage, t take, now time.Duration
 	l.counters.handed++
 	return Delivery{
 		Message: m, Attempt: e.attempts + 1, Round: e.round, Lease: t.lease, Deadline: stampAfter(stamp, t.lease),
-		FirstDelivered: e.first, Reason: e.reason, lease: e.lease,
+		FirstDelivered: e.first, Reason: e.reason, MaxAttempts: l.maxAttempts(), lease: e.lease,
 	}
+}
+
+// maxAttempts returns the group's limit of attempts, or 0 if it has none.
+func (l *Ledger) maxAttempts() uint32 {
+	if l.cfg.UnlimitedAttempts {
+		return 0
+	}
+	return l.cfg.MaxAttempts
 }
 
 // undo takes back deliveries that never left: they do not count, and are the next ones again; those of which a record

@@ -88,7 +88,7 @@ func (p *Partition) deliver(group string, got []home.Delivery) []api.Delivery {
 	for i, m := range got {
 		out[i] = api.Delivery{
 			Message: m.Message, Receipt: m.Receipt, Attempt: m.Attempt, Lease: m.Lease, FirstDelivered: m.FirstDelivered, Reason: m.Reason, Round: m.Round,
-			MaxInFlightPerKey: perKey,
+			MaxInFlightPerKey: perKey, MaxAttempts: m.MaxAttempts,
 		}
 	}
 	return out

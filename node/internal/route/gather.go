@@ -268,6 +268,7 @@ func (g *gathering) take(a answer) {
 		g.out.Epoch = a.resp.Epoch
 	}
 	g.keep(a.resp.GetMessages())
+	g.out.MaxAttempts = cmp.Or(g.out.MaxAttempts, a.resp.GetMaxAttempts())
 	g.out.Warning = cmp.Or(g.out.Warning, a.resp.GetWarning())
 	s := a.from
 	if s.stop = nil; a.stopped {

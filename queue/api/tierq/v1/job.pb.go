@@ -21,6 +21,62 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// CancelOutcome is the result of CancelJob.
+type CancelOutcome int32
+
+const (
+	CancelOutcome_CANCEL_OUTCOME_UNSPECIFIED CancelOutcome = 0
+	// No group will run the job any more.
+	CancelOutcome_CANCEL_OUTCOME_CANCELLED CancelOutcome = 1
+	// A consumer has the job, which was left alone in that group. The job was cancelled in the other groups.
+	CancelOutcome_CANCEL_OUTCOME_RUNNING CancelOutcome = 2
+	// The job had ended already, perhaps by an earlier cancel.
+	CancelOutcome_CANCEL_OUTCOME_FINISHED CancelOutcome = 3
+)
+
+// Enum value maps for CancelOutcome.
+var (
+	CancelOutcome_name = map[int32]string{
+		0: "CANCEL_OUTCOME_UNSPECIFIED",
+		1: "CANCEL_OUTCOME_CANCELLED",
+		2: "CANCEL_OUTCOME_RUNNING",
+		3: "CANCEL_OUTCOME_FINISHED",
+	}
+	CancelOutcome_value = map[string]int32{
+		"CANCEL_OUTCOME_UNSPECIFIED": 0,
+		"CANCEL_OUTCOME_CANCELLED":   1,
+		"CANCEL_OUTCOME_RUNNING":     2,
+		"CANCEL_OUTCOME_FINISHED":    3,
+	}
+)
+
+func (x CancelOutcome) Enum() *CancelOutcome {
+	p := new(CancelOutcome)
+	*p = x
+	return p
+}
+
+func (x CancelOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CancelOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_tierq_v1_job_proto_enumTypes[0].Descriptor()
+}
+
+func (CancelOutcome) Type() protoreflect.EnumType {
+	return &file_tierq_v1_job_proto_enumTypes[0]
+}
+
+func (x CancelOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CancelOutcome.Descriptor instead.
+func (CancelOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{0}
+}
+
 // JobState sums up a job. With several groups, it is the first of these states that one of the groups has: dead,
 // retrying, in flight, blocked, ready, delayed, moved, finished.
 type JobState int32
@@ -77,11 +133,11 @@ func (x JobState) String() string {
 }
 
 func (JobState) Descriptor() protoreflect.EnumDescriptor {
-	return file_tierq_v1_job_proto_enumTypes[0].Descriptor()
+	return file_tierq_v1_job_proto_enumTypes[1].Descriptor()
 }
 
 func (JobState) Type() protoreflect.EnumType {
-	return &file_tierq_v1_job_proto_enumTypes[0]
+	return &file_tierq_v1_job_proto_enumTypes[1]
 }
 
 func (x JobState) Number() protoreflect.EnumNumber {
@@ -90,7 +146,7 @@ func (x JobState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JobState.Descriptor instead.
 func (JobState) EnumDescriptor() ([]byte, []int) {
-	return file_tierq_v1_job_proto_rawDescGZIP(), []int{0}
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{1}
 }
 
 // AttemptOutcome is how a delivery has ended.
@@ -141,11 +197,11 @@ func (x AttemptOutcome) String() string {
 }
 
 func (AttemptOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_tierq_v1_job_proto_enumTypes[1].Descriptor()
+	return file_tierq_v1_job_proto_enumTypes[2].Descriptor()
 }
 
 func (AttemptOutcome) Type() protoreflect.EnumType {
-	return &file_tierq_v1_job_proto_enumTypes[1]
+	return &file_tierq_v1_job_proto_enumTypes[2]
 }
 
 func (x AttemptOutcome) Number() protoreflect.EnumNumber {
@@ -154,7 +210,7 @@ func (x AttemptOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AttemptOutcome.Descriptor instead.
 func (AttemptOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_tierq_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
 type GetJobRequest struct {
@@ -266,6 +322,104 @@ func (x *GetJobResponse) GetCurrent() []*Job {
 	return nil
 }
 
+type CancelJobRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The job's id, QUEUE/PARTITION/ADDRESS, or its idempotency key.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Also finishes a job that a consumer has leased. The consumer learns of that when it next extends the lease.
+	Interrupt     bool `protobuf:"varint,2,opt,name=interrupt,proto3" json:"interrupt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelJobRequest) Reset() {
+	*x = CancelJobRequest{}
+	mi := &file_tierq_v1_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelJobRequest) ProtoMessage() {}
+
+func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
+func (*CancelJobRequest) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CancelJobRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CancelJobRequest) GetInterrupt() bool {
+	if x != nil {
+		return x.Interrupt
+	}
+	return false
+}
+
+type CancelJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Outcome       CancelOutcome          `protobuf:"varint,1,opt,name=outcome,proto3,enum=tierq.v1.CancelOutcome" json:"outcome,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelJobResponse) Reset() {
+	*x = CancelJobResponse{}
+	mi := &file_tierq_v1_job_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelJobResponse) ProtoMessage() {}
+
+func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_job_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
+func (*CancelJobResponse) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CancelJobResponse) GetOutcome() CancelOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return CancelOutcome_CANCEL_OUTCOME_UNSPECIFIED
+}
+
 // Job is one message with its state in each group, and its history.
 type Job struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -296,7 +450,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_tierq_v1_job_proto_msgTypes[2]
+	mi := &file_tierq_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -308,7 +462,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_job_proto_msgTypes[2]
+	mi := &file_tierq_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -321,7 +475,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Job) GetId() string {
@@ -432,7 +586,7 @@ type JobInGroup struct {
 
 func (x *JobInGroup) Reset() {
 	*x = JobInGroup{}
-	mi := &file_tierq_v1_job_proto_msgTypes[3]
+	mi := &file_tierq_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +598,7 @@ func (x *JobInGroup) String() string {
 func (*JobInGroup) ProtoMessage() {}
 
 func (x *JobInGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_job_proto_msgTypes[3]
+	mi := &file_tierq_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +611,7 @@ func (x *JobInGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInGroup.ProtoReflect.Descriptor instead.
 func (*JobInGroup) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *JobInGroup) GetGroup() string {
@@ -546,7 +700,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_tierq_v1_job_proto_msgTypes[4]
+	mi := &file_tierq_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +712,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_job_proto_msgTypes[4]
+	mi := &file_tierq_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +725,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_tierq_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -648,7 +802,12 @@ const file_tierq_v1_job_proto_rawDesc = "" +
 	"\x0f_max_body_bytes\"Z\n" +
 	"\x0eGetJobResponse\x12\x1f\n" +
 	"\x03job\x18\x01 \x01(\v2\r.tierq.v1.JobR\x03job\x12'\n" +
-	"\acurrent\x18\x02 \x03(\v2\r.tierq.v1.JobR\acurrent\"\xb2\x03\n" +
+	"\acurrent\x18\x02 \x03(\v2\r.tierq.v1.JobR\acurrent\"@\n" +
+	"\x10CancelJobRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
+	"\tinterrupt\x18\x02 \x01(\bR\tinterrupt\"F\n" +
+	"\x11CancelJobResponse\x121\n" +
+	"\aoutcome\x18\x01 \x01(\x0e2\x17.tierq.v1.CancelOutcomeR\aoutcome\"\xb2\x03\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -684,7 +843,12 @@ const file_tierq_v1_job_proto_rawDesc = "" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12\x14\n" +
 	"\x05queue\x18\b \x01(\tR\x05queue\x12\x14\n" +
-	"\x05group\x18\t \x01(\tR\x05group*\xda\x01\n" +
+	"\x05group\x18\t \x01(\tR\x05group*\x86\x01\n" +
+	"\rCancelOutcome\x12\x1e\n" +
+	"\x1aCANCEL_OUTCOME_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18CANCEL_OUTCOME_CANCELLED\x10\x01\x12\x1a\n" +
+	"\x16CANCEL_OUTCOME_RUNNING\x10\x02\x12\x1b\n" +
+	"\x17CANCEL_OUTCOME_FINISHED\x10\x03*\xda\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fJOB_STATE_READY\x10\x01\x12\x17\n" +
@@ -701,10 +865,11 @@ const file_tierq_v1_job_proto_rawDesc = "" +
 	"\x18ATTEMPT_OUTCOME_REJECTED\x10\x02\x12\x1b\n" +
 	"\x17ATTEMPT_OUTCOME_EXPIRED\x10\x03\x12\x18\n" +
 	"\x14ATTEMPT_OUTCOME_LOST\x10\x04\x12\x1d\n" +
-	"\x19ATTEMPT_OUTCOME_UNHANDLED\x10\x052I\n" +
+	"\x19ATTEMPT_OUTCOME_UNHANDLED\x10\x052\x8f\x01\n" +
 	"\n" +
 	"JobService\x12;\n" +
-	"\x06GetJob\x12\x17.tierq.v1.GetJobRequest\x1a\x18.tierq.v1.GetJobResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
+	"\x06GetJob\x12\x17.tierq.v1.GetJobRequest\x1a\x18.tierq.v1.GetJobResponse\x12D\n" +
+	"\tCancelJob\x12\x1a.tierq.v1.CancelJobRequest\x1a\x1b.tierq.v1.CancelJobResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
 
 var (
 	file_tierq_v1_job_proto_rawDescOnce sync.Once
@@ -718,34 +883,40 @@ func file_tierq_v1_job_proto_rawDescGZIP() []byte {
 	return file_tierq_v1_job_proto_rawDescData
 }
 
-var file_tierq_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tierq_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_tierq_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_tierq_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_tierq_v1_job_proto_goTypes = []any{
-	(JobState)(0),          // 0: tierq.v1.JobState
-	(AttemptOutcome)(0),    // 1: tierq.v1.AttemptOutcome
-	(*GetJobRequest)(nil),  // 2: tierq.v1.GetJobRequest
-	(*GetJobResponse)(nil), // 3: tierq.v1.GetJobResponse
-	(*Job)(nil),            // 4: tierq.v1.Job
-	(*JobInGroup)(nil),     // 5: tierq.v1.JobInGroup
-	(*Attempt)(nil),        // 6: tierq.v1.Attempt
-	(*BrowsedMessage)(nil), // 7: tierq.v1.BrowsedMessage
+	(CancelOutcome)(0),        // 0: tierq.v1.CancelOutcome
+	(JobState)(0),             // 1: tierq.v1.JobState
+	(AttemptOutcome)(0),       // 2: tierq.v1.AttemptOutcome
+	(*GetJobRequest)(nil),     // 3: tierq.v1.GetJobRequest
+	(*GetJobResponse)(nil),    // 4: tierq.v1.GetJobResponse
+	(*CancelJobRequest)(nil),  // 5: tierq.v1.CancelJobRequest
+	(*CancelJobResponse)(nil), // 6: tierq.v1.CancelJobResponse
+	(*Job)(nil),               // 7: tierq.v1.Job
+	(*JobInGroup)(nil),        // 8: tierq.v1.JobInGroup
+	(*Attempt)(nil),           // 9: tierq.v1.Attempt
+	(*BrowsedMessage)(nil),    // 10: tierq.v1.BrowsedMessage
 }
 var file_tierq_v1_job_proto_depIdxs = []int32{
-	4, // 0: tierq.v1.GetJobResponse.job:type_name -> tierq.v1.Job
-	4, // 1: tierq.v1.GetJobResponse.current:type_name -> tierq.v1.Job
-	0, // 2: tierq.v1.Job.state:type_name -> tierq.v1.JobState
-	7, // 3: tierq.v1.Job.message:type_name -> tierq.v1.BrowsedMessage
-	5, // 4: tierq.v1.Job.groups:type_name -> tierq.v1.JobInGroup
-	6, // 5: tierq.v1.Job.history:type_name -> tierq.v1.Attempt
-	0, // 6: tierq.v1.JobInGroup.state:type_name -> tierq.v1.JobState
-	1, // 7: tierq.v1.Attempt.outcome:type_name -> tierq.v1.AttemptOutcome
-	2, // 8: tierq.v1.JobService.GetJob:input_type -> tierq.v1.GetJobRequest
-	3, // 9: tierq.v1.JobService.GetJob:output_type -> tierq.v1.GetJobResponse
-	9, // [9:10] is the sub-list for method output_type
-	8, // [8:9] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	7,  // 0: tierq.v1.GetJobResponse.job:type_name -> tierq.v1.Job
+	7,  // 1: tierq.v1.GetJobResponse.current:type_name -> tierq.v1.Job
+	0,  // 2: tierq.v1.CancelJobResponse.outcome:type_name -> tierq.v1.CancelOutcome
+	1,  // 3: tierq.v1.Job.state:type_name -> tierq.v1.JobState
+	10, // 4: tierq.v1.Job.message:type_name -> tierq.v1.BrowsedMessage
+	8,  // 5: tierq.v1.Job.groups:type_name -> tierq.v1.JobInGroup
+	9,  // 6: tierq.v1.Job.history:type_name -> tierq.v1.Attempt
+	1,  // 7: tierq.v1.JobInGroup.state:type_name -> tierq.v1.JobState
+	2,  // 8: tierq.v1.Attempt.outcome:type_name -> tierq.v1.AttemptOutcome
+	3,  // 9: tierq.v1.JobService.GetJob:input_type -> tierq.v1.GetJobRequest
+	5,  // 10: tierq.v1.JobService.CancelJob:input_type -> tierq.v1.CancelJobRequest
+	4,  // 11: tierq.v1.JobService.GetJob:output_type -> tierq.v1.GetJobResponse
+	6,  // 12: tierq.v1.JobService.CancelJob:output_type -> tierq.v1.CancelJobResponse
+	11, // [11:13] is the sub-list for method output_type
+	9,  // [9:11] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_job_proto_init() }
@@ -760,8 +931,8 @@ func file_tierq_v1_job_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_job_proto_rawDesc), len(file_tierq_v1_job_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   5,
+			NumEnums:      3,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4662,7 +4662,10 @@ type ReceiveResponse struct {
 	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	// Set together with elsewhere if every partition that this host serves has refused the receive with GROUP_PAUSED or
 	// CONSUMER_LIMIT.
-	HeldUp        *ErrorDetail `protobuf:"bytes,6,opt,name=held_up,json=heldUp,proto3" json:"held_up,omitempty"`
+	HeldUp *ErrorDetail `protobuf:"bytes,6,opt,name=held_up,json=heldUp,proto3" json:"held_up,omitempty"`
+	// The group's max_attempts, in an answer with messages. 0 means that attempts are unlimited, or that the host is of
+	// an older version.
+	MaxAttempts   uint32 `protobuf:"varint,7,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4737,6 +4740,13 @@ func (x *ReceiveResponse) GetHeldUp() *ErrorDetail {
 		return x.HeldUp
 	}
 	return nil
+}
+
+func (x *ReceiveResponse) GetMaxAttempts() uint32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
 }
 
 type ClaimIdleRequest struct {
@@ -11563,7 +11573,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x10\n" +
 	"\x03api\x18\x03 \x01(\tR\x03api\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xf7\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x9a\x02\n" +
 	"\x0fReceiveResponse\x12-\n" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x125\n" +
@@ -11572,7 +11582,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"partitions\x18\x04 \x01(\rR\n" +
 	"partitions\x12\x18\n" +
 	"\awarning\x18\x05 \x01(\tR\awarning\x12.\n" +
-	"\aheld_up\x18\x06 \x01(\v2\x15.tierq.v1.ErrorDetailR\x06heldUp\"\xc2\x02\n" +
+	"\aheld_up\x18\x06 \x01(\v2\x15.tierq.v1.ErrorDetailR\x06heldUp\x12!\n" +
+	"\fmax_attempts\x18\a \x01(\rR\vmaxAttempts\"\xc2\x02\n" +
 	"\x10ClaimIdleRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +

@@ -35,6 +35,8 @@ const (
 const (
 	// JobServiceGetJobProcedure is the fully-qualified name of the JobService's GetJob RPC.
 	JobServiceGetJobProcedure = "/tierq.v1.JobService/GetJob"
+	// JobServiceCancelJobProcedure is the fully-qualified name of the JobService's CancelJob RPC.
+	JobServiceCancelJobProcedure = "/tierq.v1.JobService/CancelJob"
 )
 
 // JobServiceClient is a client for the tierq.v1.JobService service.
@@ -42,6 +44,10 @@ type JobServiceClient interface {
 	// GetJob returns what has become of one message, with its failed attempts. The call changes nothing. It fails with
 	// UNKNOWN_MESSAGE if the queue has never had the message.
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
+	// CancelJob finishes one message in all its groups, so that none of them runs it any more. A job that has moved is
+	// cancelled where it is now. The call may be repeated. It needs the role admin, or both produce and consume, and
+	// fails with UNKNOWN_MESSAGE if the queue has never had the message.
+	CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error)
 }
 
 // NewJobServiceClient constructs a client for the tierq.v1.JobService service. By default, it uses
@@ -61,12 +67,19 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 			connect.WithSchema(jobServiceMethods.ByName("GetJob")),
 			connect.WithClientOptions(opts...),
 		),
+		cancelJob: connect.NewClient[v1.CancelJobRequest, v1.CancelJobResponse](
+			httpClient,
+			baseURL+JobServiceCancelJobProcedure,
+			connect.WithSchema(jobServiceMethods.ByName("CancelJob")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // jobServiceClient implements JobServiceClient.
 type jobServiceClient struct {
-	getJob *connect.Client[v1.GetJobRequest, v1.GetJobResponse]
+	getJob    *connect.Client[v1.GetJobRequest, v1.GetJobResponse]
+	cancelJob *connect.Client[v1.CancelJobRequest, v1.CancelJobResponse]
 }
 
 // GetJob calls tierq.v1.JobService.GetJob.
@@ -74,11 +87,20 @@ func (c *jobServiceClient) GetJob(ctx context.Context, req *connect.Request[v1.G
 	return c.getJob.CallUnary(ctx, req)
 }
 
+// CancelJob calls tierq.v1.JobService.CancelJob.
+func (c *jobServiceClient) CancelJob(ctx context.Context, req *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error) {
+	return c.cancelJob.CallUnary(ctx, req)
+}
+
 // JobServiceHandler is an implementation of the tierq.v1.JobService service.
 type JobServiceHandler interface {
 	// GetJob returns what has become of one message, with its failed attempts. The call changes nothing. It fails with
 	// UNKNOWN_MESSAGE if the queue has never had the message.
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
+	// CancelJob finishes one message in all its groups, so that none of them runs it any more. A job that has moved is
+	// cancelled where it is now. The call may be repeated. It needs the role admin, or both produce and consume, and
+	// fails with UNKNOWN_MESSAGE if the queue has never had the message.
+	CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error)
 }
 
 // NewJobServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -94,10 +116,18 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 		connect.WithSchema(jobServiceMethods.ByName("GetJob")),
 		connect.WithHandlerOptions(opts...),
 	)
+	jobServiceCancelJobHandler := connect.NewUnaryHandler(
+		JobServiceCancelJobProcedure,
+		svc.CancelJob,
+		connect.WithSchema(jobServiceMethods.ByName("CancelJob")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/tierq.v1.JobService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case JobServiceGetJobProcedure:
 			jobServiceGetJobHandler.ServeHTTP(w, r)
+		case JobServiceCancelJobProcedure:
+			jobServiceCancelJobHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -109,4 +139,8 @@ type UnimplementedJobServiceHandler struct{}
 
 func (UnimplementedJobServiceHandler) GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.JobService.GetJob is not implemented"))
+}
+
+func (UnimplementedJobServiceHandler) CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.JobService.CancelJob is not implemented"))
 }
