@@ -6,6 +6,7 @@ its place, but counts as a handler until it returns. Its success still finishes 
 """
 
 import asyncio
+import contextvars
 import json
 import logging
 import math
@@ -19,12 +20,13 @@ from functools import partial
 from . import _wire
 from ._check import DAY
 from ._errors import StuckError
-from ._executor import Executor, Route
+from ._executor import Executor
 from ._failure import describe, reason_of
 from ._job import Cancelled, Job, Reject
 from ._leases import Lease, Leases
 from ._log import Warnings, log, log_failure
-from ._outcome import ACK, GIVE_BACK, Outcome, nack, requested_outcome, unhandled
+from ._outcome import ACK, GIVE_BACK, Outcome, for_kind, nack, requested_outcome, unhandled
+from ._route import Route
 
 STUCK_AFTER = 1
 # A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after this time.
@@ -97,10 +99,13 @@ class Attempts:
             why = f"unknown kind {json.dumps(job.kind[:128], ensure_ascii=False)}"
             self._postpone(attempt, unhandled(why, self._config.unknown_kind_delay, self._config.unknown_kind_timeout))
         else:
+            self._config.routes[job.kind].limit_attempts(job)
             self._start_or_wait(attempt)
 
     def stop(self) -> None:
         self._stopping = True
+        for attempt in self._running.values():
+            attempt.job._interrupted = not attempt.timeout_text
         while self._waiting:
             self._leases.settle(self._waiting.pop().lease, GIVE_BACK)
 
@@ -126,7 +131,7 @@ class Attempts:
             self._fail(StuckError(f"a stuck handler blocks the key of job {blocked[0].job.id}: restart the process"))
 
     def _start_or_wait(self, attempt: _Attempt) -> None:
-        stuck = self._stuck.get(attempt.job.id)
+        stuck, route = self._stuck.get(attempt.job.id), self._config.routes[attempt.job.kind]
         if _identity(attempt.job) in self._succeeded:
             self._leases.settle(attempt.lease, ACK)
         elif stuck and _identity(stuck.job) == _identity(attempt.job):
@@ -135,8 +140,10 @@ class Attempts:
             blocked = stuck or sum(one.job.key == attempt.job.key for one in self._stuck.values()) >= attempt.key_limit
             attempt.deadline = min(attempt.deadline, time.monotonic() + self._config.drain) if blocked else math.inf
             self._waiting.append(attempt)
+        elif route.attempts and attempt.job.attempt > route.attempts:  # Leases that ran out have used the attempts.
+            why = f"the kind's attempts ({route.attempts}) are used up: {attempt.job.last_failure}"
+            self._settle(attempt, Reject(why.removesuffix(": ")))
         else:
-            route = self._config.routes[attempt.job.kind]
             attempt.deadline = time.monotonic() + route.timeout
             self._running[attempt.job.id] = attempt
             self._handlers[attempt.job.key] += 1
@@ -167,6 +174,7 @@ class Attempts:
     def _cancel(self, attempt: _Attempt) -> None:
         if not attempt.cancelled:
             attempt.cancelled = True
+            attempt.job._interrupted = not attempt.timeout_text
             self._executor.cancel(attempt.job)
 
     def _abandon(self, attempt: _Attempt) -> None:
@@ -186,18 +194,28 @@ class Attempts:
         if error is None:
             self._leases.settle(lease, ACK)
             return
-        if outcome := requested_outcome(error):
-            self._leases.settle(lease, outcome)
-        elif attempt.timeout_text:
-            self._leases.settle(lease, outcome := nack(error, attempt.timeout_text))
-        elif attempt.cancelled or self._stopping:
-            self._leases.settle(lease, outcome := GIVE_BACK)
+        requested = requested_outcome(error)
+        if not requested and job._interrupted:
+            self._leases.settle(lease, GIVE_BACK)
             if not isinstance(error, Cancelled | asyncio.CancelledError):
                 _log(logging.WARNING, job, "interrupted, so no attempt is used: %r", reason_of(describe(error), error))
+            return
+        outcome = requested or nack(error, attempt.timeout_text)
+        if route := self._config.routes.get(job.kind):
+            outcome = for_kind(outcome, route, job)
+        if requested or attempt.timeout_text:
+            self._leases.settle(lease, outcome)
         else:
-            self._leases.settle_unless_stopped(lease, outcome := nack(error, ""))
+            self._leases.settle_unless_stopped(lease, outcome)
         if outcome.detail:
-            log_failure(_about(job), job.id, outcome.reason, outcome.detail, error)
+            _log_failure(job, outcome, error)
+
+
+def _log_failure(job: Job, outcome: Outcome, error: BaseException) -> None:
+    """An ERROR is an event in an error tracker, so a failure that is known to be retried is only a WARNING."""
+    final = outcome.method == "Reject" or job.max_attempts is None or job.last_attempt
+    level, context = logging.ERROR if final else logging.WARNING, job._context or contextvars.copy_context()
+    context.run(log_failure, level, _about(job), job.id, outcome.reason, outcome.detail, error)
 
 
 def _identity(job: Job) -> tuple[str, datetime]:

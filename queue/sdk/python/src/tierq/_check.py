@@ -1,11 +1,15 @@
 """Checks of arguments. An error names the argument, and never quotes a key or a payload."""
 
+import inspect
 import math
 import re
+from collections.abc import Callable
 from datetime import timedelta
+from typing import Any, TypeVar
 
 Duration = float | timedelta
 DAY = 86_400
+_F = TypeVar("_F", bound=Callable[[Any], object])
 
 
 def seconds(field: str, value: Duration, least: float = 0, most: float = 3650 * DAY) -> float:
@@ -58,4 +62,32 @@ def kind(value: str) -> str:
 def name(field: str, value: str) -> str:
     if not re.fullmatch(r"[\w-][\w.-]*", text(field, value, 80), re.ASCII):
         raise ValueError(f"{field}: use A-Z a-z 0-9 . _ - with no dot first, not {value!r}")
+    return value
+
+
+def group(value: str) -> str:
+    return "$default" if value in ("", "$default") else name("group", value)
+
+
+def flag(field: str, value: bool) -> bool:
+    if not isinstance(value, bool):
+        raise TypeError(f"{field}: use True or False, not {type(value).__name__}")
+    return value
+
+
+def function(field: str, value: Callable[[Any], object], argument: str) -> None:
+    try:
+        inspect.signature(value, follow_wrapped=False).bind(None)
+    except TypeError:
+        raise TypeError(f"{field}: use a function that takes one argument, {argument}") from None
+    except ValueError:
+        pass  # Some built-in functions have no signature.
+
+
+def optional_function(field: str, value: _F | None, argument: str) -> _F | None:
+    """Check a function whose result is used at once."""
+    if value is not None:
+        function(field, value, argument)
+        if inspect.iscoroutinefunction(value):
+            raise TypeError(f"{field}: use a plain function, not an async one")
     return value

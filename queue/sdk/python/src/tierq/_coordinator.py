@@ -11,6 +11,8 @@ from ._executor import Executor
 from ._group import Group
 from ._job import read_job
 from ._leases import Leases
+from ._log import log
+from ._pipeline import Pipeline
 from ._receiver import Receiver
 from ._threads import Inbox, Pool
 
@@ -23,18 +25,24 @@ _LAST_RECEIVE = 10
 
 
 class Coordinator:
-    def __init__(self, config: Config, group: Group, inbox: Inbox, loop: asyncio.AbstractEventLoop | None) -> None:
+    def __init__(
+        self, config: Config, group: Group, inbox: Inbox, pipeline: Pipeline, loop: asyncio.AbstractEventLoop | None
+    ) -> None:
         self._config = config
         self._group = group
         self._inbox = inbox
         self._calls = Pool(inbox, "tierq-call")
-        self._executor = Executor(inbox, loop)
+        self._executor = Executor(inbox, pipeline, loop)
         self._leases = Leases(group, self._calls)
         self._attempts = Attempts(config, self._leases, self._executor, group.warn, self.stop)
         self._receiver = Receiver(group, self._calls, self._deliver, self.stop)
         self._tick_at = 0.0
         self._stopped_at = math.inf
-        self._error: BaseException | None = None
+        self.error: BaseException | None = None
+
+    @property
+    def stopped(self) -> bool:
+        return self._stopped_at != math.inf
 
     def run(self) -> None:
         try:
@@ -45,19 +53,21 @@ class Coordinator:
             self._attempts.cancel_all()
             self._executor.close()
             self._calls.close()
-        if self._error:
-            raise self._error
+        if self.error:
+            raise self.error
 
     def stop(self, error: BaseException | None = None) -> None:
-        if self._stopped_at == math.inf:
-            self._stopped_at, self._error = time.monotonic(), error
+        if not self.stopped:
+            self.error, self._stopped_at = error, time.monotonic()
+            if isinstance(error, Exception):  # Nobody may be waiting for the result of run_async.
+                log.error("%s: the worker stops: %s", self._group, error, exc_info=error)
             self._attempts.stop()
             self._leases.stop()
 
     def _work(self) -> None:
         try:
             now = self._step(0)
-            while self._stopped_at == math.inf:
+            while not self.stopped:
                 now = self._step(self._receive(now))
         except BaseException as error:  # such as the SystemExit of the application's own signal handler
             self.stop(error)
@@ -77,7 +87,7 @@ class Coordinator:
         """A receive may still bring jobs, and a stuck handler may still succeed, unless such handlers are the error."""
         if self._receiver.open_calls and waited < _LAST_RECEIVE:
             return True
-        return self._attempts.has_stuck and waited < self._config.drain and not isinstance(self._error, StuckError)
+        return self._attempts.has_stuck and waited < self._config.drain and not isinstance(self.error, StuckError)
 
     def _step(self, timeout: float) -> float:
         self._inbox.process(timeout)
@@ -101,4 +111,5 @@ class Coordinator:
         return _TICK
 
     def _deliver(self, message: _wire.Message) -> None:
-        self._attempts.add(read_job(self._group.queue, message), message, bool(self._group.key_order))
+        job = read_job(self._group.queue, self._group.name, self._group.max_attempts, message)
+        self._attempts.add(job, message, bool(self._group.key_order))

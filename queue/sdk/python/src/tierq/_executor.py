@@ -1,46 +1,40 @@
-"""Calls handlers: plain functions in threads, and coroutines on one event loop."""
+"""Runs attempts: plain handlers in threads, and coroutines on one event loop."""
 
 import asyncio
 import contextvars
-import inspect
-import json
 import threading
-from base64 import b64decode
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
+from typing import Any
 
-from ._job import Job, Reject
+from ._job import Job
+from ._pipeline import Pipeline
+from ._route import Route
 from ._threads import Inbox, Pool
 
-Handler = Callable[[Job], object]
 _Done = Callable[[BaseException | None], None]
-
-
-class Route(NamedTuple):
-    handler: Handler
-    is_async: bool
-    timeout: float
 
 
 class Executor:
     """Only the coordinator calls the public methods. Without a loop, the executor starts its own when it needs one."""
 
-    def __init__(self, inbox: Inbox, loop: asyncio.AbstractEventLoop | None) -> None:
+    def __init__(self, inbox: Inbox, pipeline: Pipeline, loop: asyncio.AbstractEventLoop | None) -> None:
         self._inbox = inbox
+        self._pipeline = pipeline
         self._threads = Pool(inbox, "tierq-handler")
         self._loop = loop
         self._closed: asyncio.Event | None = None  # ends the executor's own loop
         self._tasks: dict[Job, asyncio.Task[BaseException | None]] = {}  # Only the loop's thread uses this.
 
     def start(self, route: Route, job: Job, body: str, done: _Done) -> None:
-        """Run the handler, and then call done in the coordinator, with the handler's exception or None."""
-        call = partial(_call, route.handler, job, body)
+        """Run the job, and then call done in the coordinator, with its exception or None."""
         if route.is_async:
-            self._start_async(job, call, done)
+            run = partial(self._pipeline.run_async, route, job, body)
+            self._start_task(job, run, lambda error: self._inbox.post(partial(done, error)), None)
         else:
-            self._threads.submit(partial(contextvars.copy_context().run, call), partial(self._returned, job, done))
+            self._threads.submit(partial(contextvars.copy_context().run, self._run_plain, route, job, body), done)
 
     def cancel(self, job: Job) -> None:
         job.cancelled.set()
@@ -51,18 +45,27 @@ class Executor:
         if self._closed:
             self._on_loop(self._closed.set)
 
-    def _returned(self, job: Job, done: _Done, result: Awaitable[object] | BaseException | None) -> None:
-        if result is None or isinstance(result, BaseException):
-            done(result)
-        else:  # A plain decorator or a lambda has hidden that the handler is async.
-            self._start_async(job, lambda: result, done)
+    def _run_plain(self, route: Route, job: Job, body: str) -> BaseException | None:
+        try:
+            self._pipeline.run(route, job, body, self._wait)
+        except BaseException as error:
+            return error
+        return None
 
-    def _start_async(self, job: Job, call: Callable[[], Awaitable[object] | BaseException | None], done: _Done) -> None:
+    def _wait(self, job: Job, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Run in the job's thread, which stays inside the middleware until the coroutine has ended."""
+        ended: Future[BaseException | None] = Future()
+        context = contextvars.copy_context()
+        self._inbox.post(partial(self._start_task, job, lambda: coroutine, ended.set_result, context))
+        if (error := ended.result()) is not None:
+            raise error
+
+    def _start_task(
+        self, job: Job, call: Callable[[], Coroutine[Any, Any, None]], ended: _Done, context: contextvars.Context | None
+    ) -> None:
         async def run() -> BaseException | None:
             try:
-                if (result := call()) is None or isinstance(result, BaseException):
-                    return result
-                await result
+                await call()
             except BaseException as error:  # SystemExit would end the loop.
                 return error
             return None
@@ -75,36 +78,17 @@ class Executor:
 
         def end(task: asyncio.Task[BaseException | None]) -> None:
             del self._tasks[job]
-            self._inbox.post(partial(done, asyncio.CancelledError() if task.cancelled() else task.result()))
+            ended(asyncio.CancelledError() if task.cancelled() else task.result())
 
         if self._loop is None:
             self._loop, self._closed = asyncio.new_event_loop(), asyncio.Event()
             threading.Thread(target=_serve, args=(self._loop, self._closed), name="tierq-loop", daemon=True).start()
-        self._loop.call_soon_threadsafe(begin)
+        self._loop.call_soon_threadsafe(begin, context=context)
 
     def _on_loop(self, function: Callable[[], object]) -> None:
         if self._loop:
             with suppress(RuntimeError):  # The application has closed its loop.
                 self._loop.call_soon_threadsafe(function)
-
-
-def _call(handler: Handler, job: Job, body: str) -> Awaitable[object] | BaseException | None:
-    try:
-        job.payload = _from_json(b64decode(body).decode(errors="replace"))
-    except (ValueError, RecursionError) as error:
-        return Reject(f"the payload does not decode: {error}")
-    try:
-        result = handler(job)
-    except BaseException as error:
-        return error
-    return result if result is not None and inspect.isawaitable(result) else None
-
-
-def _refuse_constant(name: str) -> None:
-    raise ValueError(f"{name} is not JSON")
-
-
-_from_json = json.JSONDecoder(parse_constant=_refuse_constant).decode
 
 
 def _serve(loop: asyncio.AbstractEventLoop, closed: asyncio.Event) -> None:

@@ -2,10 +2,12 @@
 
 import os
 from contextlib import suppress
+from functools import partial
 
 from . import _wire
 from ._check import milliseconds
 from ._connections import Connections
+from ._declare import Declaration
 from ._errors import Error, refusal
 from ._log import Warnings
 from ._outcome import Outcome, worker_name
@@ -18,21 +20,37 @@ Results = list[_wire.SettleResult | Error]
 
 
 class Group:
-    def __init__(self, transport: Transport, queue: str, name: str, consumer: str | None, lease: float | None) -> None:
+    def __init__(
+        self,
+        transport: Transport,
+        queue: str,
+        name: str,
+        consumer: str | None,
+        lease: float | None,
+        declarations: list[Declaration],
+    ) -> None:
         self.transport = transport
         self.queue = queue
-        self.warn = Warnings(f"queue {queue}, group {name}")
+        self.name = name
+        self.warn = Warnings(str(self))
         self.key_order: bool | None = None  # known before the first message
-        self._name = name
+        self.max_attempts: int | None = None
+        self._declarations = declarations  # those that are still to be applied
         self._consumer = consumer or f"{worker_name()}-{os.urandom(3).hex()}"
         self._lease = lease
 
+    def __str__(self) -> str:
+        return f"queue {self.queue}, group {self.name}"
+
     def receive(self, host: Connections, count: int) -> _wire.ReceiveResponse | Error:
-        request = _wire.ReceiveRequest(queue=self.queue, group=self._name, consumer=self._consumer, forward=True)
+        request = _wire.ReceiveRequest(queue=self.queue, group=self.name, consumer=self._consumer, forward=True)
         request.update({"maxMessages": count, "waitMs": milliseconds(POLL), "onePerKey": True})
         if self._lease:
             request["leaseMs"] = milliseconds(self._lease)
         try:
+            while pending := self._declarations:  # An overdue receive can run beside this one.
+                pending[0].apply(partial(self.transport.send, timeout=_RECEIVE_TIMEOUT, host=host))
+                self._declarations = min(self._declarations, pending[1:], key=len)
             if self.key_order is None:
                 located: _wire.LocateQueueResponse = self.transport.send(
                     "QueueService/LocateQueue", _wire.LocateQueueRequest(name=self.queue), _RECEIVE_TIMEOUT, host
@@ -43,10 +61,12 @@ class Group:
             )
         except Error as error:
             return error
+        if response.get("messages"):
+            self.max_attempts = response.get("maxAttempts")
         return response
 
     def settle(self, outcome: Outcome, receipts: list[str], lease: float) -> Results:
-        common = _wire.Receipts(queue=self.queue, group=self._name, receipts=receipts, forward=True, acrossHomes=True)
+        common = _wire.Receipts(queue=self.queue, group=self.name, receipts=receipts, forward=True, acrossHomes=True)
         timeout = min(max(lease / 5, 1), 5)  # leaves time for another host before the lease ends
         try:
             response: _wire.SettleResponse = self.transport.send_batch(
@@ -63,7 +83,7 @@ class Group:
 
     def leave(self) -> None:
         """Hand over the role of single active consumer. If this fails, the hosts do it after 10 s."""
-        request = _wire.ReleaseRequest(queue=self.queue, group=self._name, leaving=self._consumer, forward=True)
+        request = _wire.ReleaseRequest(queue=self.queue, group=self.name, leaving=self._consumer, forward=True)
         with suppress(Error):
             self.transport.send("GroupService/Release", request, 1)
 

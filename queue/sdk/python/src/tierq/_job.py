@@ -1,31 +1,42 @@
 """What a handler gets, and what it may raise."""
 
+import contextvars
 import math
 import threading
 from base64 import b64decode
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timezone
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Generic, Literal
 
 from . import _check, _wire
 
+if TYPE_CHECKING:
+    from typing_extensions import TypeVar
+
+    _Payload = TypeVar("_Payload", default=Any)
+else:
+    from typing import TypeVar
+
+    _Payload = TypeVar("_Payload")
+
 
 @dataclass(eq=False, slots=True)
-class Job:
+class Job(Generic[_Payload]):
     """One attempt of a job. A test can make its own, such as Job({"to": "ada"}, attempt=2).
 
     Attributes:
-        payload: The decoded JSON.
+        payload: The decoded JSON, or the result of the kind's validator. Job[Order] gives it a type.
         id: QUEUE/PARTITION/ADDRESS, which is the same in each attempt.
         idempotency_key: Stays the same through dead-letter queues, redrives and moves, and no other job ever has it.
         attempt: Counts from 1.
+        max_attempts: The lower limit of the group and the kind, or None if neither is known to have one.
         key: The key, or "". Keys and header values are decoded as UTF-8 with "surrogateescape".
         last_failure: Why the previous attempt failed, or "".
         cancelled: Is set at the time limit, when the lease is lost, and at the end of the drain.
     """
 
-    payload: Any = field(default=None, repr=False)
+    payload: _Payload = field(default=None, repr=False)  # type: ignore[assignment]
     _: KW_ONLY
     id: str = ""
     idempotency_key: str = field(default="", repr=False)
@@ -37,6 +48,18 @@ class Job:
     last_failure: str = field(default="", repr=False)
     published_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
     cancelled: threading.Event = field(default_factory=threading.Event, repr=False)
+    queue: str = field(default="", repr=False)
+    group: str = field(default="", repr=False)
+    max_attempts: int | None = field(default=None, repr=False)
+    # A stop or a lost lease has come before the time limit, so an ordinary exception uses no attempt.
+    _interrupted: bool = field(default=False, init=False, repr=False)
+    _redriven: bool = field(default=False, init=False, repr=False)
+    _context: contextvars.Context | None = field(default=None, init=False, repr=False)
+
+    @property
+    def last_attempt(self) -> bool:
+        """Whether a failure of this attempt makes the job a dead letter."""
+        return self.max_attempts is not None and self.attempt >= self.max_attempts
 
     def raise_if_cancelled(self) -> None:
         """Raise Cancelled if the handler should stop. A handler that simply returns would finish the job."""
@@ -44,12 +67,12 @@ class Job:
             raise Cancelled
 
 
-def read_job(queue: str, message: _wire.Message) -> Job:
+def read_job(queue: str, group: str, max_attempts: int | None, message: _wire.Message) -> Job:
     """Return the job without its payload."""
     headers = read_headers(message.get("headers", []))
     job_id = f"{queue}/{message.get('partition', 0)}/{message.get('address', 0)}"
     published = message.get("publishedUnixMs", "0")
-    return Job(
+    job = Job(
         id=job_id,
         idempotency_key=message.get("idempotencyKey") or f"{job_id}@{published}",
         kind=headers.get("kind", ""),
@@ -59,7 +82,12 @@ def read_job(queue: str, message: _wire.Message) -> Job:
         headers=headers,
         last_failure=message.get("lastFailure", ""),
         published_at=read_time(published),
+        queue=queue,
+        group=group,
+        max_attempts=max_attempts,
     )
+    job._redriven = "round" in message
+    return job
 
 
 def read_headers(headers: list[_wire.Header]) -> dict[str, str]:

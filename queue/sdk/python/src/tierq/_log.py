@@ -34,10 +34,10 @@ def _print_detail(record: logging.LogRecord) -> bool:
     return True
 
 
-def log_failure(subject: str, job: str, reason: str, detail: str, error: BaseException) -> None:
-    """Log an ERROR with the exception, which is what error trackers collect. Any attempt may be the job's last."""
+def log_failure(level: int, subject: str, job: str, reason: str, detail: str, error: BaseException) -> None:
+    """Log a failure with its exception, which is what error trackers collect."""
     exc_info = type(error), error, error.__traceback__
-    log.error("%s has failed: %r", subject, reason, exc_info=exc_info, extra={"job": job, "_detail": detail})
+    log.log(level, "%s has failed: %r", subject, reason, exc_info=exc_info, extra={"job": job, "_detail": detail})
 
 
 log.addFilter(_print_detail)

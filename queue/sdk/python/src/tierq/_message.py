@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-import json
-from base64 import b64encode
+import copy
+from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, TypedDict
 
-from . import _check, _wire
+from . import _check, _payload, _wire
+from ._job import read_headers
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 _MAX_BODY_BYTES = 16_383 << 10
 _MAX_HEADER_BYTES = 1_040 << 10
-_to_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
+_MAX_HEADERS = 64
 
 
 class MessageOptions(TypedDict, total=False):
@@ -73,19 +74,43 @@ class Message:
             self._fields["priority"] = priority
 
     @classmethod
-    def job(cls, kind: str, payload: object = None, **options: Unpack[MessageOptions]) -> Message:
-        """Return a job as a message, for a batch."""
+    def job(
+        cls,
+        kind: str,
+        payload: object = None,
+        *,
+        encoder: _payload.Encoder | None = None,
+        **options: Unpack[MessageOptions],
+    ) -> Message:
+        """Return a job as a message, for a batch. `encoder` is like that of Client."""
         headers = options.get("headers") or {}
         if "kind" in headers:
             raise ValueError('headers: "kind" names the kind of the job: use another name')
         options["headers"] = {"kind": _check.kind(kind), **headers}
-        try:
-            body = _to_json(payload).encode()
-        except TypeError as error:
-            raise TypeError(f"payload: use only values that JSON has: {error}") from None
-        except ValueError as error:
-            raise ValueError(f"payload: use only values that JSON has: {error}") from None
-        return cls(body, **options)
+        return cls(_payload.encode(payload, encoder), **options)
+
+    @property
+    def body(self) -> bytes:
+        return b64decode(self._fields["body"])
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """A copy of the headers, decoded as those of a Job."""
+        return read_headers(self._fields.get("headers", []))
+
+    @property
+    def kind(self) -> str:
+        return self.headers.get("kind", "")
+
+    def _with_headers(self, headers: Mapping[str, str | bytes]) -> Message:
+        """Return a copy that also has those of the headers whose names are free, as far as there is room."""
+        own = self._fields.get("headers", [])
+        names = {header["name"] for header in own}
+        added = Message(b"", headers=dict([h for h in headers.items() if h[0] not in names][: _MAX_HEADERS - len(own)]))
+        result = copy.copy(self)
+        result._size += added._size
+        result._fields = {**self._fields, "headers": own + added._fields.get("headers", [])}
+        return result
 
     def _add_headers(self, headers: Mapping[str, str | bytes]) -> None:
         if not isinstance(headers, Mapping):
@@ -94,7 +119,7 @@ class Message:
         for name, value in headers.items():
             self._size += len(_check.text("headers: a name", name, 64 << 10).encode())
             encoded.append({"name": name, "value": self._encode("headers: a value", value, _MAX_HEADER_BYTES)})
-        if len(headers) > 64 or self._size > _MAX_HEADER_BYTES:
+        if len(headers) > _MAX_HEADERS or self._size > _MAX_HEADER_BYTES:
             raise ValueError("headers: use at most 64, with 1,040 KiB in all")
 
     def _encode(self, field: str, value: str | bytes, most: int) -> str:

@@ -2,13 +2,15 @@
 
 import os
 import socket
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from . import _wire
 from ._check import milliseconds
 from ._failure import describe, detail_of, members, reason_of
-from ._job import Hold, Reject, Release, Retry
+from ._job import Hold, Job, Reject, Release, Retry
+from ._route import Route
 
+JobOutcome = Literal["ack", "nack", "reject", "release", "interrupted"]
 _SIGNALS = (Hold, Reject, Release, Retry)
 # A job that no handler can start uses no attempt, so without a delay it would keep the worker and the host busy.
 _LEAST_DELAY = 0.1
@@ -56,6 +58,29 @@ def requested_outcome(error: BaseException) -> Outcome | None:
 def nack(error: BaseException, prefix: str) -> Outcome:
     inner = _unwrap(error)
     return _failure("Nack", reason_of(prefix + describe(inner), inner), error)
+
+
+def for_kind(outcome: Outcome, route: Route, job: Job) -> Outcome:
+    """Apply the kind's attempts and backoff to a nack. The group's own limit is left to the host."""
+    if outcome.method != "Nack":
+        return outcome
+    if route.attempts and job.attempt >= route.attempts:
+        return outcome._replace(method="Reject", fields=tuple(f for f in outcome.fields if f[0] != "delayMs"))
+    if "delayMs" not in dict(outcome.fields) and (delay := route.delay_after(job)) is not None:
+        return outcome._replace(fields=(*outcome.fields, ("delayMs", milliseconds(delay))))
+    return outcome
+
+
+def outcome_of(job: Job, error: BaseException | None) -> JobOutcome:
+    """Return what a handler's exception, or None, means for its job. Only "nack" and "reject" are failures."""
+    if error is None:
+        return "ack"
+    signal = _unwrap(error)
+    if isinstance(signal, Hold | Release):
+        return "release"
+    if isinstance(signal, Reject):
+        return "reject"
+    return "interrupted" if job._interrupted and not isinstance(signal, Retry) else "nack"
 
 
 def _failure(method: str, reason: str, error: BaseException, delay: float | None = None) -> Outcome:

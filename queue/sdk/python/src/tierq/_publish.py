@@ -2,6 +2,7 @@
 
 import copy
 import os
+import time
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -14,7 +15,7 @@ from ._partition import partition_of
 from ._throttle import Throttle
 from ._transport import Transport, Tries
 
-_REQUEST_BYTES = 900_000  # A partition takes 1 MiB, and the random dedup ids come on top.
+_REQUEST_BYTES = 990_000  # as JSON; a partition takes 1 MiB, and so do nginx and other proxies by default
 _REQUEST_MESSAGES = 1000
 _TRY_TIMEOUT = 5
 _NOT_SENT = Error("CANCELLED", "the message was not sent, because an earlier part of its batch has failed")
@@ -59,7 +60,9 @@ class _Item:
     """One message, and what is known of it."""
 
     def __init__(self, message: Message) -> None:
-        self.size = message._size
+        # This is an upper bound of the size in JSON, with base64, the field names and a random dedup id.
+        headers = message._fields.get("headers", [])
+        self.size = message._size * 4 // 3 + 200 + sum(32 + 5 * len(header["name"]) for header in headers)
         self.fields = message._fields.copy()
         if message._dedup_id:
             self.dedup_id = message._dedup_id
@@ -83,13 +86,17 @@ class _Item:
 
 
 class Publisher:
-    """Sends one request at a time, so that a batch keeps its order."""
+    """Sends one request at a time, so that a batch keeps its order.
 
-    def __init__(self, transport: Transport, throttle: Throttle, queue: str, timeout: float) -> None:
+    The timeout counts from `began`, and again from each final answer, because a batch can have any length.
+    """
+
+    def __init__(self, transport: Transport, throttle: Throttle, queue: str, timeout: float, began: float) -> None:
         self._transport = transport
         self._throttle = throttle
         self._queue = queue
         self._timeout = timeout
+        self._deadline = began + timeout
         self._atomic = False
 
     def publish(self, messages: list[Message]) -> list[Published | Error]:
@@ -115,7 +122,7 @@ class Publisher:
         if len(keys) == len(set(keys)):
             return [items]
         queue: _wire.LocateQueueResponse = self._transport.call(
-            "QueueService/LocateQueue", _wire.LocateQueueRequest(name=self._queue), self._timeout, idempotent=True
+            "QueueService/LocateQueue", _wire.LocateQueueRequest(name=self._queue), self._deadline, idempotent=True
         )
         if queue.get("ordering") != "ORDERING_KEY":
             return [items]
@@ -132,16 +139,19 @@ class Publisher:
         failed = [item for item in items if not item.published]
         invalid = [item for item in failed if _is_invalid(item.error)]
         go_on = len(invalid) == len(failed)
+        if go_on:
+            self._deadline = time.monotonic() + self._timeout
         if len(invalid) < 2:
             return go_on
-        # One invalid message makes a host refuse its neighbours too. Halve the request until that message is alone.
+        # One invalid message makes a host refuse its neighbours too, and a proxy may refuse the request for its size.
+        # Halve the request until it is accepted, or such a message is alone.
         for item in invalid:
             item.error = _NOT_SENT
         half = len(invalid) // 2
         return go_on and self._store(invalid[:half]) and self._store(invalid[half:])
 
     def _repeat(self, items: list[_Item]) -> None:
-        tries = Tries(self._transport, self._timeout)
+        tries = Tries(self._transport, self._deadline)
         while True:
             try:
                 error = self._throttle.run(self._queue, tries, partial(self._try, items, tries))
@@ -184,7 +194,8 @@ class Publisher:
 
 
 def _is_invalid(error: Error) -> bool:
-    return error.error_class == "permanent" and error.status in (200, 400)
+    """Whether the error can be due to some messages of a request. A proxy's 400, which is MALFORMED, cannot."""
+    return error.error_class == "permanent" and error.status in (200, 400, 413) and error.code != "MALFORMED"
 
 
 def _split(items: list[_Item]) -> Iterator[list[_Item]]:

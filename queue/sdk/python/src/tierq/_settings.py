@@ -57,7 +57,10 @@ class Tls:
         self._loaded = self._versions(), self._load()
 
     def context(self) -> ssl.SSLContext:
-        if (versions := self._versions()) != self._loaded[0]:
+        """Raise ValueError if there is no context that can be used."""
+        if type(self._loaded[1]) is not ssl.SSLContext:  # gevent has patched the module ssl since.
+            self._loaded = self._versions(), self._load()
+        elif (versions := self._versions()) != self._loaded[0]:
             try:
                 self._loaded = versions, self._load()
             except ValueError as error:

@@ -4,12 +4,12 @@ One thread, the coordinator, owns all state of a worker, so that state needs no 
 elsewhere, and post their results to the coordinator's inbox.
 """
 
+import queue
 import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from queue import SimpleQueue
 from typing import TypeVar
 
 _T = TypeVar("_T")
@@ -23,6 +23,10 @@ class Inbox:
 
     def __init__(self) -> None:
         self._functions: deque[Callable[[], None]] = deque()
+        self._empty = threading.Lock()
+
+    def open(self) -> None:
+        """Take a new lock, because gevent may have patched the module threading since the worker was created."""
         self._empty = threading.Lock()
 
     def post(self, function: Callable[[], None]) -> None:
@@ -44,7 +48,7 @@ class Pool:
     def __init__(self, inbox: Inbox, name: str) -> None:
         self._inbox = inbox
         self._name = name
-        self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._tasks: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._threads = 0
         self._busy = 0
 

@@ -11,6 +11,7 @@ from typing import Any
 from . import _check, _wire
 from ._connections import Connections
 from ._errors import Error, refusal
+from ._proxy import foreign_error
 from ._token import Token
 
 # For this many seconds, a host that gave no response ranks behind a host that responds with errors.
@@ -48,13 +49,16 @@ class Transport:
     def send(self, rpc: str, request: Mapping[str, object], timeout: float, host: Connections | None = None) -> Any:
         """Try "Service/Method" once, and return its response or raise Error."""
         self._check_fork()
-        headers = {**self._headers, "Connect-Timeout-Ms": str(_check.milliseconds(timeout * _HOST_SHARE))}
+        deadline, headers = time.monotonic() + timeout, self._headers.copy()
         if token := self._token.get(timeout):
             headers["Authorization"] = f"Bearer {token}"
+        if (left := deadline - time.monotonic()) <= 0:
+            raise Error("DEADLINE_EXCEEDED", "the time ran out before the request was sent")
+        headers["Connect-Timeout-Ms"] = str(_check.milliseconds(left * _HOST_SHARE))
         body = json.dumps(request, separators=(",", ":")).encode()
         host = host or self.choose()
         try:
-            response = _decode(host, *host.post(f"/tierq.v1.{rpc}", headers, body, timeout))
+            response = _decode(host, *host.post(f"/tierq.v1.{rpc}", headers, body, deadline))
         except Error as error:
             if error.status == 401:
                 error.error_class = "retry" if self._token.refused(error.code) else "fatal"
@@ -77,10 +81,10 @@ class Transport:
             self.avoid(host, silent=False)
         return response
 
-    def call(self, rpc: str, request: Mapping[str, object], timeout: float, *, idempotent: bool) -> Any:
-        """Repeat send while that is safe and may help."""
-        tries, unknown = Tries(self, timeout), False
-        try_timeout = timeout / 3 if idempotent else timeout
+    def call(self, rpc: str, request: Mapping[str, object], deadline: float, *, idempotent: bool) -> Any:
+        """Repeat send while that is safe and may help. `deadline` is a time of time.monotonic."""
+        tries, unknown = Tries(self, deadline), False
+        try_timeout = tries.left() / 3 if idempotent else tries.left()
         while True:
             try:
                 return self.send(rpc, request, min(try_timeout, tries.left()))
@@ -109,14 +113,7 @@ def _decode(host: Connections, status: int, content: bytes) -> dict[str, Any]:
         error = refusal(detail, status)
         error.retry_after = detail.get("retryAfterMs", 0) / 1000
     except (ValueError, LookupError, TypeError, AttributeError):
-        if status == 400 and b"HTTPS" in content:
-            advice = "set ca (TIERQ_CA), or write https://"
-            error = Error("TLS_FAILED", f"{host.address} expects TLS: {advice}", "none", "operator")
-        elif status == 404:
-            error = Error("UNAVAILABLE", f"{host.address} sent HTTP 404: check the address and the method", "maybe")
-        else:  # The body is not quoted, because a proxy may echo the request.
-            error = Error("UNAVAILABLE", f"{host.address} sent HTTP {status} without a TierQ response", "maybe")
-        error.status = status
+        error = foreign_error(host.address, status, content)
     raise error
 
 
@@ -129,8 +126,8 @@ def backoff(failures: int, error: Error) -> float:
 class Tries:
     """The time limit and the pauses of one call that is repeated."""
 
-    def __init__(self, transport: Transport, timeout: float) -> None:
-        self._deadline = time.monotonic() + timeout
+    def __init__(self, transport: Transport, deadline: float) -> None:
+        self._deadline = deadline
         self._hosts = len(transport.hosts)
         self._failures = 0
         self._lasting = 0

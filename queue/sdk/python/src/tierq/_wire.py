@@ -76,6 +76,7 @@ class Message(TypedDict, total=False):
     priority: int
     publishedUnixMs: str
     leaseMs: str
+    round: int
     lastFailure: str
     maxInFlightPerKey: int
     idempotencyKey: str
@@ -84,6 +85,7 @@ class Message(TypedDict, total=False):
 class ReceiveResponse(TypedDict, total=False):
     messages: list[Message]
     warning: str
+    maxAttempts: int
 
 
 # The fields that all calls about receipts share.
@@ -188,3 +190,12 @@ class Job(TypedDict, total=False):
 class GetJobResponse(TypedDict, total=False):
     job: Job
     current: list[Job]
+
+
+class CancelJobRequest(TypedDict):
+    id: str
+    interrupt: bool
+
+
+class CancelJobResponse(TypedDict, total=False):
+    outcome: str

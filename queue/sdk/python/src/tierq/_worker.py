@@ -4,26 +4,24 @@ import asyncio
 import contextvars
 import inspect
 import math
-import os
-import signal
 import threading
-import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import Future
-from contextlib import contextmanager
-from typing import TypeVar
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any, TypeVar
 
-from . import _check
+from . import _check, _isolation
 from ._attempts import Config
 from ._client import Client
 from ._coordinator import Coordinator
-from ._executor import Handler, Route
 from ._group import Group
+from ._middleware import JobMiddleware, Layer, as_layer, is_async
+from ._pipeline import Pipeline
+from ._route import Backoff, Handler, Route, check_handler, read_backoff
+from ._signals import on_signal
 from ._threads import Inbox
 
 _H = TypeVar("_H", bound=Handler)
-# One stop can arrive twice: from a supervisor that signals all processes, and from a parent such as uv.
-_SAME_SIGNAL = 1
+_M = TypeVar("_M", bound=JobMiddleware)
 
 
 class Worker:
@@ -31,8 +29,8 @@ class Worker:
 
     Args:
         client: The client, which the worker does not close.
-        queue: The queue, which must exist.
-        group: The group, which must exist unless it is the default group.
+        queue: The queue, which must exist or be declared with Client.ensure_queue.
+        group: The group, which must exist or be declared, unless it is the default group.
         concurrency: How many handlers run at a time, up to 1,000.
         timeout: How long a handler may run before it is cancelled; math.inf means no limit.
         drain: How long running handlers may go on after a stop.
@@ -62,7 +60,7 @@ class Worker:
             raise TypeError(f"client: use a tierq.Client, not {type(client).__name__}")
         self._client = client
         self._queue = _check.name("queue", queue)
-        self._group = "$default" if group in ("", "$default") else _check.name("group", group)
+        self._group = _check.group(group)
         self._consumer = None if consumer is None else _check.text("consumer", consumer, 80)
         self._lease = None if lease is None else _check.seconds("lease", lease, 1, _check.DAY // 2)
         self._timeout = _time_limit(timeout)
@@ -77,26 +75,76 @@ class Worker:
             unknown_kind_delay=_check.seconds("unknown_kind_delay", unknown_kind_delay),
             unknown_kind_timeout=_check.seconds("unknown_kind_timeout", unknown_kind_timeout, 0.001, 365 * _check.DAY),
         )
+        self._middleware: list[Layer] = []
+        self._app_context: Layer | None = None  # of Flask
         self._inbox = Inbox()
         self._coordinator: Coordinator | None = None
 
-    def kind(self, kind: str, *, timeout: _check.Duration | None = None) -> Callable[[_H], _H]:
+    @property
+    def running(self) -> bool:
+        """Whether the worker has started, and has not begun to stop. It stays True while the hosts are down."""
+        return self._coordinator is not None and not self._coordinator.stopped
+
+    @property
+    def error(self) -> BaseException | None:
+        """The error that has stopped the worker, or None."""
+        return self._coordinator.error if self._coordinator else None
+
+    def kind(
+        self,
+        kind: str,
+        *,
+        timeout: _check.Duration | None = None,
+        attempts: int | None = None,
+        backoff: Backoff | None = None,
+        validator: Callable[[Any], object] | None = None,
+    ) -> Callable[[_H], _H]:
         """Return a decorator that registers a kind's handler, and leaves the function as it is.
 
         The handler takes a Job, and may be async. Returning finishes the job. Hold, Retry, Reject and Release choose
-        another outcome, and any other exception fails the attempt. `timeout` overrides that of the worker.
+        another outcome, and any other exception fails the attempt.
+
+        Args:
+            kind: The kind's name.
+            timeout: Overrides the time limit of the worker.
+            attempts: The number of failures that makes a dead letter. The group's limit holds too.
+            backoff: The pause after a failure, in place of the group's: a duration, a list whose last duration
+                repeats, or a quick function of the failed attempt's number.
+            validator: Takes the decoded payload, and returns the handler's payload. An exception such as ValueError
+                or a library's ValidationError rejects the job.
         """
         _check.kind(kind)
-        limit = self._timeout if timeout is None else _time_limit(timeout)
+        options = (
+            self._timeout if timeout is None else _time_limit(timeout),
+            None if attempts is None else _check.integer("attempts", attempts, 1, 1_000_000),
+            read_backoff(backoff),
+            _check.optional_function("validator", validator, "the payload"),
+        )
 
         def register(handler: _H) -> _H:
-            _check_handler(handler)
+            check_handler(handler)
             if kind in self._config.routes:
                 raise ValueError(f"kind: {kind!r} has a handler already: keep one")
-            self._config.routes[kind] = Route(handler, inspect.iscoroutinefunction(handler), limit)
+            route = Route(handler, inspect.iscoroutinefunction(handler), *options)
+            _check_fit({kind: route}, self._middleware)
+            self._config.routes[kind] = route
             return handler
 
         return register
+
+    def use(self, middleware: _M) -> _M:
+        """Add middleware around each job that has a handler. The first is the outermost. This is also a decorator.
+
+        Middleware is a generator function that takes the Job and yields once, or a function that returns a context
+        manager. It runs in the handler's thread or task. An exception that it catches is a success, and one that it
+        raises counts like the handler's. Async middleware needs async handlers.
+        """
+        if self._coordinator:
+            raise RuntimeError("the worker has started already: add middleware before run")
+        layer = as_layer(middleware, "the job")
+        _check_fit(self._config.routes, [layer])
+        self._middleware.append(layer)
+        return middleware
 
     def run(self, *, signals: bool = True) -> None:
         """Run jobs until stop() is called, and then drain. Async handlers share a loop in another thread.
@@ -108,7 +156,7 @@ class Worker:
         if _in_event_loop():
             raise RuntimeError("run() would block this event loop: use `await worker.run_async()`")
         coordinator = self._begin(None)
-        with _on_signal(self.stop, signals and threading.current_thread() is threading.main_thread()):
+        with on_signal(self.stop, signals):
             coordinator.run()
 
     async def run_async(self) -> None:
@@ -148,24 +196,51 @@ class Worker:
             raise ValueError('the worker has no handler: add one with @worker.kind("name")')
         if self._coordinator:
             raise RuntimeError("the worker has been run already: make a new Worker")
-        group = Group(self._client._transport, self._queue, self._group, self._consumer, self._lease)
-        self._coordinator = Coordinator(self._config, group, self._inbox, loop)
+        declarations = self._client._declarations.in_order()
+        group = Group(self._client._transport, self._queue, self._group, self._consumer, self._lease, declarations)
+        pipeline = self._pipeline(_isolation.detect(self._app_context is not None))
+        self._inbox.open()
+        self._coordinator = Coordinator(self._config, group, self._inbox, pipeline, loop)
         return self._coordinator
+
+    def _pipeline(self, isolation: Sequence[Layer]) -> Pipeline:
+        app_context = [self._app_context] if self._app_context else []
+        layers = [*isolation, *self._client._job_middleware, *app_context, *self._middleware]
+        return Pipeline(layers, self._client._decoder)
+
+    def _reset(self) -> None:
+        """Let a worker that has ended run again."""
+        self._inbox, self._coordinator = Inbox(), None
+
+
+def run_all(workers: Sequence[Worker]) -> None:
+    """Run the workers until a signal, or until one of them has ended. Raise the first error."""
+
+    def stop(*_: object) -> None:
+        for worker in workers:
+            worker.stop()
+
+    with on_signal(stop, True), ThreadPoolExecutor(len(workers), "tierq") as threads:
+        results = [threads.submit(contextvars.copy_context().run, worker.run) for worker in workers]
+        for result in results:
+            result.add_done_callback(stop)
+    for result in results:
+        result.result()
+
+
+def check_workers(workers: Sequence[Worker]) -> None:
+    if not workers or not all(isinstance(worker, Worker) for worker in workers):
+        raise TypeError("workers: give at least one tierq.Worker")
 
 
 def _time_limit(timeout: _check.Duration) -> float:
     return _check.seconds("timeout", timeout, 0.001, math.inf)
 
 
-def _check_handler(handler: Handler) -> None:
-    if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
-        raise TypeError("handler: the body of a generator would never run: remove the yield")
-    try:
-        inspect.signature(handler, follow_wrapped=False).bind(None)
-    except TypeError:
-        raise TypeError("handler: use a function that takes one argument, the job") from None
-    except ValueError:
-        pass  # Some built-in functions have no signature.
+def _check_fit(routes: dict[str, Route], layers: list[Layer]) -> None:
+    plain = [kind for kind, route in routes.items() if not route.is_async]
+    if plain and any(map(is_async, layers)):
+        raise TypeError(f"async middleware cannot wrap the plain handler of {plain[0]!r}: make both async, or neither")
 
 
 def _in_event_loop() -> bool:
@@ -174,29 +249,3 @@ def _in_event_loop() -> bool:
     except RuntimeError:
         return False
     return True
-
-
-@contextmanager
-def _on_signal(stop: Callable[[], None], enabled: bool) -> Iterator[None]:
-    numbers = (signal.SIGINT, signal.SIGTERM) if enabled else ()
-    pid = os.getpid()
-    same_until = math.inf
-
-    def handle(received: int, _: object) -> None:
-        nonlocal same_until
-        # A process that a handler has forked must not ignore Process.terminate().
-        if os.getpid() != pid or time.monotonic() > same_until:
-            signal.signal(received, signal.SIG_DFL)
-            signal.raise_signal(received)
-        elif same_until == math.inf:
-            same_until = time.monotonic() + _SAME_SIGNAL
-            stop()
-
-    previous = {number: signal.signal(number, handle) for number in numbers}
-    try:
-        yield
-    finally:
-        if same_until < math.inf:  # After a quick drain, the signal's copy may still be on its way.
-            time.sleep(max(same_until - time.monotonic(), 0))
-        for number, handler in previous.items():
-            signal.signal(number, handler or signal.SIG_DFL)
