@@ -1,7 +1,8 @@
 import tierq
 
 tq = tierq.Client()
-worker = tierq.Worker(tq, "mail", group="senders", concurrency=16)
+tq.ensure_queue("mail", lazy=True)
+worker = tierq.Worker(tq, "mail", concurrency=16)
 
 
 @worker.kind("welcome")

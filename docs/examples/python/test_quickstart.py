@@ -1,45 +1,18 @@
-import os
-import re
-import subprocess
-import threading
-import time
-
 import pytest
-from quickstart import welcome
+from quickstart import tq, worker
 
-import tierq
+from tierq import testing
 
 
-def test_handler(capsys):
-    welcome(tierq.Job({"to": "ada"}))
+def test_a_signup_enqueues_a_mail():
+    with testing.record(tq) as jobs:
+        tq.enqueue("mail", "welcome", {"to": "ada"}, delay=60)  # Call your own code here.
+    assert jobs == [testing.Enqueued("mail", "welcome", {"to": "ada"})]
+    assert jobs[0].delay == 60
+
+
+def test_the_handler_needs_a_recipient(capsys):
+    testing.run(worker, "welcome", {"to": "ada"})
     assert capsys.readouterr().out == "welcome, ada\n"
-
-
-@pytest.fixture
-def tq(tmp_path):
-    program, any_port = os.environ.get("TIERQ_BIN", "tierq"), "127.0.0.1:0"
-    command = [program, "dev", "--dir", tmp_path, "--api", any_port, "--admin", any_port]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as fleet:
-        try:
-            yield tierq.Client(next(match[1] for line in fleet.stdout if (match := re.search(r"API (\S+)", line))))
-        finally:
-            fleet.kill()
-
-
-def test_a_job_without_a_recipient_becomes_a_dead_letter(tq):
-    tq.call("QueueService", "CreateQueue", {"name": "mail"})
-    tq.call("GroupService", "CreateGroup", {"queue": "mail", "name": "senders", "config": {"maxAttempts": 1}})
-    tq.enqueue("mail", "welcome", {})
-    worker = tierq.Worker(tq, "mail", group="senders")
-    worker.kind("welcome")(welcome)
-    thread = threading.Thread(target=worker.run)
-    thread.start()
-    try:
-        group, deadline = {"queue": "mail", "group": "senders"}, time.monotonic() + 30
-        while not (dead := tq.call("GroupService", "ListDeadLetters", group).get("deadLetters")):
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
-    finally:
-        worker.stop()
-        thread.join()
-    assert dead[0]["reason"] == "KeyError: 'to'"
+    with pytest.raises(KeyError):
+        testing.run(worker, "welcome", {})

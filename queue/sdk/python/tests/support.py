@@ -74,7 +74,7 @@ class Queue:
     """A new queue with the group "g". The group allows one attempt, so a used attempt shows as a dead letter."""
 
     def __init__(self, tq, partitions=1, options=None, home=0, **config):
-        self.tq, self.name = tq, uuid.uuid4().hex
+        self.tq, self.name = tq, new_name()
         self.ref = {"queue": self.name, "group": "g"}
         queue = {"name": self.name, "partitions": partitions, "options": options}
         tq.call("QueueService", "CreateQueue", queue, idempotent=True)
@@ -109,6 +109,10 @@ class Queue:
         return [letter["reason"] for letter in self.call("ListDeadLetters").get("deadLetters", [])]
 
 
+def new_name():
+    return uuid.uuid4().hex
+
+
 def background(function):
     future = Future()
 
@@ -141,9 +145,15 @@ class Proxy(ThreadingHTTPServer):
         self.tq = tierq.Client(self.addr)
         self.faults = {}  # by method; each fault is used once
         self.seen = []
+        self.max_body = 1 << 30
 
     def requests(self, method):
         return [request for name, request in self.seen if name == method]
+
+
+def answer(status):
+    """A fault that answers as a proxy does, without asking the host."""
+    return lambda _: (status, "")
 
 
 def lose_response(forward):
@@ -161,7 +171,7 @@ class _Forwarder(BaseHTTPRequestHandler):
                 response = connection.getresponse()
                 return response.status, json.load(response)
 
-        faults = self.server.faults.get(method)
+        faults = [answer(413)] if len(body) > self.server.max_body else self.server.faults.get(method)
         if response := faults.pop(0)(forward) if faults else forward():
             self.send_response(response[0])
             self.send_header("Location", "/Redirected")

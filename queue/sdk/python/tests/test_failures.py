@@ -49,7 +49,9 @@ def test_a_failure_reaches_the_log_and_the_history_with_its_cause(tq, proxy, cap
     assert proxy.requests("Nack")[0]["worker"].endswith(f"-{os.getpid()}")
 
     records = [record for record in caplog.records if record.exc_info]
-    assert [(r.levelno, r.job, r.exc_info[0]) for r in records] == [(logging.ERROR, job.id, RuntimeError)] * 2
+    assert [(r.levelno, r.job, r.exc_info[0]) for r in records] == [
+        (level, job.id, RuntimeError) for level in (logging.WARNING, logging.ERROR)
+    ]
     assert logging.Formatter().format(records[1]).endswith(f"has failed: {reason!r}\n{last.detail}")
 
 

@@ -96,11 +96,10 @@ def test_a_full_queue_does_not_reorder_a_key(tq, proxy):
 
 
 def test_unknown_outcomes_are_repeated_and_stored_once(queue, proxy):
-    odd = [(307, ""), (400, {}), (200, "login"), (200, {})]
+    odd = [(502, ""), (500, {}), (200, "login"), (200, {})]
     proxy.faults["Publish"] = [lose_response, refuse(503, "NO_LEADER"), *[lambda _, one=one: one for one in odd]]
     assert proxy.tq.enqueue(queue.name, "k").duplicate
     assert queue.count("unfinished") == 1
-    assert not proxy.requests("Redirected")
 
 
 def test_the_time_limit_ends_a_publish(queue, proxy):

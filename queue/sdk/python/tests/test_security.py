@@ -1,6 +1,10 @@
 import shutil
+import socket
+import subprocess
+import sys
 import time
 from contextlib import closing
+from http.client import HTTPConnection
 
 import pytest
 from support import PATIENCE, Host, background, cli, running, until
@@ -105,3 +109,52 @@ def test_a_token_that_stays_refused_ends_the_worker(queue, tls, monkeypatch):
     for token, code in cases.items():
         with pytest.raises(Error, match=code):
             background(queue.worker(print, Client(**tls, token=token)).run).result(PATIENCE)
+
+
+def test_a_preloaded_client_works_under_gunicorn_with_gevent(queue, tls, files, tmp_path):
+    (tmp_path / "app.py").write_text(f"""
+import tierq
+tq = tierq.Client(**{tls!r}, token_file={str(files / "operator.token")!r}, tenant="acme")
+tq.enqueue("{queue.name}", "k")
+
+def app(environ, start_response):
+    start_response("200 OK", [])
+    return [tq.enqueue("{queue.name}", "k").id.encode()]
+""")
+    with closing(socket.create_server(("127.0.0.1", 0))) as listener:
+        options = ["-k", "gevent", "--preload", "-w", "2", "--no-control-socket", "-b", f"fd://{listener.fileno()}"]
+        command = [sys.executable, "-m", "gunicorn", *options, "app:app"]
+
+        def get():
+            with closing(HTTPConnection(*listener.getsockname(), timeout=PATIENCE)) as connection:
+                connection.request("GET", "/")
+                return connection.getresponse().read()
+
+        with subprocess.Popen(command, cwd=tmp_path, pass_fds=[listener.fileno()]) as server:
+            try:
+                ids = {result.result(PATIENCE) for result in [background(get) for _ in range(20)]}
+            finally:
+                server.terminate()
+    assert len(ids) == queue.count("unfinished") - 1 == 20
+
+
+def test_a_worker_that_was_made_before_gevent_patches_runs(queue, tls, files, python):
+    queue.put(0.01, 0.01)
+    process = python(f"""
+        tq = tierq.Client(**{tls!r}, token_file={str(files / "operator.token")!r}, tenant="acme")
+        worker = tierq.Worker(tq, "{queue.name}", group="g", concurrency=2)
+        worker.kind("k")(lambda job: time.sleep(job.payload))
+        import gevent.monkey
+        gevent.monkey.patch_all()
+        worker.run()
+    """)
+    queue.wait(unfinished=0)
+    process.terminate()
+    assert (process.wait(), queue.count("dead")) == (0, 0)
+
+
+def test_a_declaration_that_changes_nothing_needs_no_admin(queue, tls):
+    client = Client(**tls, token=grant(queue, "consume")["token"])
+    client.ensure_group(queue.name, "g", max_attempts=1)
+    with pytest.raises(Error, match="NOT_PERMITTED"):
+        client.ensure_group(queue.name, "g", max_attempts=2)

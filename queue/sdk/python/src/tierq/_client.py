@@ -233,7 +233,7 @@ class Client:
     def _cancel_job(self, id: str, interrupt: bool, began: float) -> CancelOutcome:
         request = _wire.CancelJobRequest(id=check_id(id), interrupt=_check.flag("interrupt", interrupt))
         outcome = self._call("JobService/CancelJob", request, began)["outcome"]
-        return cast(CancelOutcome, outcome.removeprefix("CANCEL_OUTCOME_").lower())
+        return cast(CancelOutcome, outcome.rpartition("_")[2].lower())
 
     def _declare(self, declaration: Declaration, lazy: bool) -> None:
         if _check.flag("lazy", lazy):

@@ -9,9 +9,9 @@ _REFUSALS = {
     403: ("NOT_PERMITTED", "a proxy refuses this caller: check the proxy's access rules"),
     407: ("AUTH_FAILED", "a proxy wants its own credentials: check the proxy's authentication"),
     413: ("TOO_LARGE", "raise the proxy's limit on request bodies, such as nginx's client_max_body_size"),
-    431: ("MALFORMED", "raise the proxy's limit on headers"),
-    **dict.fromkeys((400, 405, 411, 414, 415, 501), ("MALFORMED", _ROUTES)),
-    **dict.fromkeys(range(300, 400), ("MALFORMED", f"the client follows no redirect: {_ROUTES}")),
+    431: ("MALFORMED_PAYLOAD", "raise the proxy's limit on headers"),
+    **dict.fromkeys((400, 405, 411, 414, 415, 501), ("MALFORMED_PAYLOAD", _ROUTES)),
+    **dict.fromkeys(range(300, 400), ("MALFORMED_PAYLOAD", f"the client follows no redirect: {_ROUTES}")),
 }
 # These statuses can pass, as when a proxy reloads its routes.
 _PASSING = {
@@ -25,7 +25,7 @@ def foreign_error(address: Address, status: int, content: bytes) -> Error:
     if status == 400 and b"HTTPS" in content:
         error = Error("TLS_FAILED", f"{address} expects TLS: set ca (TIERQ_CA), or write https://", "none", "operator")
     elif known := _REFUSALS.get(status) or _PASSING.get(status):
-        error_class = "permanent" if status in _REFUSALS else "retry"
+        error_class = "permanent" if status == 413 else "fatal" if status in _REFUSALS else "retry"
         error = Error(known[0], f"{address} sent HTTP {status}: {known[1]}", "none", error_class)
     else:
         error = Error("UNAVAILABLE", f"{address} sent HTTP {status} without a TierQ response", "maybe")

@@ -194,8 +194,7 @@ class Publisher:
 
 
 def _is_invalid(error: Error) -> bool:
-    """Whether the error can be due to some messages of a request. A proxy's 400, which is MALFORMED, cannot."""
-    return error.error_class == "permanent" and error.status in (200, 400, 413) and error.code != "MALFORMED"
+    return error.error_class == "permanent" and error.status in (200, 400, 413)
 
 
 def _split(items: list[_Item]) -> Iterator[list[_Item]]:
