@@ -19,7 +19,7 @@ dependencies:
   - flask=3.1
   - flask-sqlalchemy
   - gevent
-  - gunicorn
+  - gunicorn>=25.1
   - opentelemetry-sdk
   - postgresql=18
   - prometheus_client

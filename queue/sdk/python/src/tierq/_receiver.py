@@ -15,6 +15,8 @@ from ._transport import backoff
 # After this many seconds, the next receive goes to another host. The overdue receive stays open, because each message
 # of a dropped response would lose an attempt.
 _OVERDUE = POLL + 2
+# A queue that has just been declared elects its leader during this many tries, which need no warning.
+_ELECTION_TRIES = 5
 
 
 @dataclass(eq=False)
@@ -70,7 +72,8 @@ class Receiver:
             return
         self._failures += 1
         self.ready_at += backoff(self._failures, error)
-        self._group.warn("Receive has failed, and is repeated: %s", error)
+        if error.code != "NO_LEADER" or self._failures > _ELECTION_TRIES:
+            self._group.warn("Receive has failed, and is repeated: %s", error)
 
 
 def _fetch(group: Group, poll: _Poll, count: int) -> _wire.ReceiveResponse | Error:
