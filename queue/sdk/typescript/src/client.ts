@@ -1,26 +1,31 @@
+import { brand } from "./brand.js";
 import { checkFields, checkName, checkNumber, checkObject, checkSignal } from "./check.js";
 import { invalid, TierQError } from "./errors.js";
 import { Hosts } from "./hosts.js";
 import type { Handlers } from "./job.js";
 import {
   type Encoded,
+  encodeHeaders,
   encodeJob,
   encodeMessage,
   MESSAGE_OPTIONS,
   type Message,
   type MessageOptions,
   toJson,
+  withHeaders,
 } from "./message.js";
+import { aroundEnqueue, type EnqueuedMessage, type EnqueueMiddleware } from "./middleware.js";
 import { BatchError, type Published, Publisher, type RequestOptions } from "./publish.js";
 import { call } from "./retries.js";
 import { type ClientOptions, readSettings, type Settings } from "./settings.js";
 import { checkId, decodeStatus, type JobStatus } from "./status.js";
+import { onStopSignal } from "./stop-signal.js";
 import { HOUR_MS } from "./time.js";
 import { type TokenSource, Tokens } from "./token.js";
 import { Transport } from "./transport.js";
 import type { GetJobRequest, GetJobResponse } from "./wire.js";
 import { readWorkOptions, type WorkOptions } from "./work-options.js";
-import { Worker } from "./worker.js";
+import { Worker, type WorkerHandle } from "./worker.js";
 
 /** One job of a batch. */
 export type NewJob<Jobs> = {
@@ -38,6 +43,7 @@ type AnyJobs = Record<string, any>;
 const REQUEST_OPTIONS = ["timeoutMs", "signal"] as const;
 const ENQUEUE_OPTIONS = [...MESSAGE_OPTIONS, ...REQUEST_OPTIONS] as const;
 const JOB_FIELDS = ["kind", "payload", ...MESSAGE_OPTIONS] as const;
+const STOPPED: WorkerHandle = { state: "stopped", error: undefined, ended: Promise.resolve(), stop: async () => {} };
 
 /**
  * A client for one fleet. It connects when needed, and needs no closing. Every error is a {@link TierQError}.
@@ -49,6 +55,7 @@ export class TierQ<Jobs extends object = AnyJobs> {
   readonly #tokenSource: TokenSource | undefined;
   readonly #transport: Transport;
   readonly #publisher: Publisher;
+  readonly #middleware: EnqueueMiddleware[] = [];
 
   /** Checks the options, and reads the token and certificate files. */
   constructor(options: ClientOptions = {}) {
@@ -59,6 +66,13 @@ export class TierQ<Jobs extends object = AnyJobs> {
     this.#publisher = new Publisher(this.#transport);
   }
 
+  /** Adds middleware around each later call of enqueue, enqueueMany and publish. The first is the outermost. */
+  use(middleware: EnqueueMiddleware): this {
+    if (typeof middleware !== "function") throw invalid("use: pass a function, such as (enqueue, next) => next()");
+    this.#middleware.push(middleware);
+    return this;
+  }
+
   /** Stores a job, and resolves when a quorum has the job on disk. Retries use one dedup id. */
   async enqueue<Kind extends keyof Jobs & string>(
     queue: string,
@@ -67,7 +81,8 @@ export class TierQ<Jobs extends object = AnyJobs> {
     options: MessageOptions & RequestOptions = {},
   ): Promise<Published> {
     checkFields("options", options, ENQUEUE_OPTIONS);
-    return this.#storeOne(queue, encodeJob("", kind, payload, options), options);
+    const { timeoutMs, signal, ...rest } = options;
+    return this.#storeOne(queue, { kind, payload, ...rest }, encodeJob("", kind, payload, rest), options);
   }
 
   /** Stores any number of jobs. The batch is not atomic: a {@link BatchError} has the result of each job. */
@@ -78,7 +93,7 @@ export class TierQ<Jobs extends object = AnyJobs> {
       checkFields(`jobs[${i}]`, job, JOB_FIELDS);
       return encodeJob(`jobs[${i}].`, job.kind, job.payload, job);
     });
-    return this.#storeMany(queue, encoded, options);
+    return this.#store(queue, jobs, encoded, options, batchError);
   }
 
   /** Stores a message with any body, as enqueue stores a job. */
@@ -91,9 +106,10 @@ export class TierQ<Jobs extends object = AnyJobs> {
     options: RequestOptions = {},
   ): Promise<Published | Published[]> {
     checkFields("options", options, REQUEST_OPTIONS);
-    if (!Array.isArray(input)) return this.#storeOne(queue, encodeMessage("message", input as Message), options);
+    const one = input as Message;
+    if (!Array.isArray(input)) return this.#storeOne(queue, one, encodeMessage("message", one), options);
     const encoded = Array.from(input, (message, i) => encodeMessage(`messages[${i}]`, message));
-    return this.#storeMany(queue, encoded, options);
+    return this.#store(queue, input, encoded, options, batchError);
   }
 
   /**
@@ -102,8 +118,19 @@ export class TierQ<Jobs extends object = AnyJobs> {
    * stays refused, if too many handlers are stuck, or if its lease thread fails.
    */
   async work(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): Promise<void> {
+    const worker = this.startWorker(queue, options, handlers);
+    const forget = options.signal ? undefined : onStopSignal(() => void worker.stop());
+    await worker.ended.finally(forget);
+  }
+
+  /**
+   * Starts a worker as work does, for a process that has its own shutdown, such as a web server. This worker ignores
+   * SIGINT and SIGTERM. Bad options throw at once.
+   */
+  startWorker(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): WorkerHandle {
     const config = readWorkOptions(queue, options, handlers);
-    if (!config.signal?.aborted) await new Worker(config, this.#settings, this.#transport, this.#tokenSource).run();
+    if (config.signal?.aborted) return STOPPED;
+    return new Worker(config, this.#settings, this.#transport, this.#tokenSource);
   }
 
   /**
@@ -135,23 +162,39 @@ export class TierQ<Jobs extends object = AnyJobs> {
     return call(this.#transport, path, copy, { ...limitsOf(options), idempotent: options.idempotent === true });
   }
 
-  async #storeOne(queue: string, message: Encoded, options: RequestOptions): Promise<Published> {
-    const [result] = await this.#store(queue, [message], options);
-    if (result instanceof TierQError) throw result;
+  async #storeOne(queue: string, given: EnqueuedMessage, message: Encoded, options: RequestOptions) {
+    const [result] = await this.#store(queue, [given], [message], options, (_, failure) => failure);
     return result as Published;
   }
 
-  async #storeMany(queue: string, messages: Encoded[], options: RequestOptions): Promise<Published[]> {
-    const results = await this.#store(queue, messages, options);
-    const failure = results.find((result) => result instanceof TierQError);
-    if (failure) throw new BatchError(results, failure);
-    return results as Published[];
-  }
-
-  #store(queue: string, messages: Encoded[], options: RequestOptions): Promise<(Published | TierQError)[]> {
+  /** Publishes inside the middleware. errorOf makes the call's error from the results and the first failure. */
+  #store(
+    queue: string,
+    given: readonly EnqueuedMessage[],
+    messages: Encoded[],
+    options: RequestOptions,
+    errorOf: (results: (Published | TierQError)[], failure: TierQError) => TierQError,
+  ): Promise<Published[]> {
     const { timeoutMs, signal } = limitsOf(options);
-    return this.#publisher.publish(checkName("queue", queue), messages, timeoutMs, signal);
+    checkName("queue", queue);
+    const publish = async (final: Encoded[]) => {
+      const results = await this.#publisher.publish(queue, final, timeoutMs, signal);
+      const failure = results.find((result) => result instanceof TierQError);
+      if (failure) throw errorOf(results, failure);
+      return results as Published[];
+    };
+    if (this.#middleware.length === 0) return publish(messages);
+    const enqueue = { queue, messages: given, headers: {} };
+    return aroundEnqueue(this.#middleware, enqueue, () => {
+      const headers = encodeHeaders("the middleware's headers", enqueue.headers, Infinity);
+      return publish(messages.map((message) => withHeaders(message, headers)));
+    });
   }
+}
+brand(TierQ, "TierQ");
+
+function batchError(results: (Published | TierQError)[], failure: TierQError): TierQError {
+  return new BatchError(results, failure);
 }
 
 function limitsOf({ timeoutMs = 30_000, signal }: RequestOptions): RequestOptions & { timeoutMs: number } {

@@ -1,3 +1,4 @@
+import { brand } from "./brand.js";
 import type { ErrorDetail } from "./wire.js";
 
 /** "none" means that the call has changed nothing, and "maybe" that its outcome is unknown. */
@@ -42,6 +43,7 @@ export class TierQError extends Error {
     this.dedupId = fields.dedupId;
   }
 }
+brand(TierQError, "TierQError");
 
 /** Returns a copy of the error with some fields changed. */
 export function amend(error: TierQError, changes: Partial<ErrorFields>): TierQError {

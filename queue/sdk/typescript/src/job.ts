@@ -6,6 +6,9 @@ export interface Job<Payload = unknown> {
   readonly id: string;
   /** Stays the same through dead-letter queues, redrives and moves, and no other job ever has it. */
   readonly idempotencyKey: string;
+  readonly queue: string;
+  /** The consumer group, or "$default". */
+  readonly group: string;
   readonly kind: string;
   /** The body, parsed as JSON. Nothing checks its type at run time. */
   readonly payload: Payload;
@@ -13,6 +16,10 @@ export interface Job<Payload = unknown> {
   readonly body: string;
   /** Counts from 1. */
   readonly attempt: number;
+  /** The lower of the group's limit and the kind's, or undefined if neither is known. */
+  readonly maxAttempts: number | undefined;
+  /** Whether a failure of this attempt makes the job a dead letter. */
+  readonly lastAttempt: boolean;
   /** Why the previous attempt failed, or "". */
   readonly lastFailure: string;
   /** The key as UTF-8, or "". */
@@ -34,25 +41,38 @@ export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Jobs[Kind
 /** Makes a job with which a test can call a handler. The payload passes through JSON, as a real payload does. */
 export function testJob<Payload>(payload: Payload, fields: Partial<Omit<Job, "payload">> = {}): Job<Payload> {
   const job = decodeJob(
-    "test",
+    { queue: "test", group: "" },
     { address: "1", receipt: "", publishedUnixMs: `${Date.now()}` },
     new AbortController().signal,
   );
   const body = JSON.stringify(payload);
-  return { ...job, kind: "test", body, payload: JSON.parse(body), ...fields };
+  const lastAttempt = (fields.attempt ?? 1) >= (fields.maxAttempts ?? Infinity);
+  return { ...job, kind: "test", body, payload: JSON.parse(body), lastAttempt, ...fields };
 }
 
-/** Decodes all but the payload, and cannot fail. */
-export function decodeJob(queue: string, message: Message, signal: AbortSignal): Job<undefined> {
+/** Decodes all but the payload, and cannot fail. limitOf returns the most attempts of a kind, or Infinity. */
+export function decodeJob(
+  { queue, group }: { queue: string; group: string },
+  message: Message,
+  signal: AbortSignal,
+  limitOf: (kind: string) => number = () => Infinity,
+): Job<undefined> {
   const headers = decodeHeaders(message.headers);
+  const kind = headers[KIND_HEADER] ?? "";
+  const attempt = message.attempt ?? 1;
+  const limit = limitOf(kind);
   const id = `${queue}/${message.partition ?? 0}/${message.address}`;
   return {
     id,
     idempotencyKey: message.idempotencyKey ?? `${id}@${message.publishedUnixMs}`,
-    kind: headers[KIND_HEADER] ?? "",
+    queue,
+    group: group || "$default",
+    kind,
     payload: undefined,
     body: decodeText(message.body),
-    attempt: message.attempt ?? 1,
+    attempt,
+    maxAttempts: limit === Infinity ? undefined : limit,
+    lastAttempt: attempt >= limit,
     lastFailure: message.lastFailure ?? "",
     key: decodeText(message.key),
     headers,

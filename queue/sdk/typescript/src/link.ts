@@ -22,9 +22,10 @@ export interface Delivery {
 }
 
 export type FromThread =
-  | { type: "jobs"; deliveries: Delivery[] }
+  | { type: "jobs"; deliveries: Delivery[]; maxAttempts: number }
   | { type: "lost"; slot: number }
   | { type: "warning"; message: string; fields: LogFields }
+  | { type: "refused"; id: string; code: string }
   | { type: "needToken" }
   | { type: "failed"; error: ErrorFields }
   | { type: "stopped" };

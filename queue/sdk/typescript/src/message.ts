@@ -69,6 +69,14 @@ export function encodeMessage(field: string, message: Message): Encoded {
   return encode(`${field}.`, message);
 }
 
+/** Returns the message with further headers. Its own headers win, and none is added beyond the limit. */
+export function withHeaders(message: Encoded, headers: readonly Header[]): Encoded {
+  const own = message.wire.headers;
+  const added = headers.filter(({ name }) => !own.some((header) => header.name === name));
+  const wire = { ...message.wire, headers: [...own, ...added].slice(0, MAX_HEADERS) };
+  return { ...message, wire, bytes: sizeOf(wire) };
+}
+
 function encode(at: string, message: Message): Encoded {
   const { body, key, delayMs, due, ttlMs, priority, headers = {}, dedupId = randomUUID() } = message;
   if (due !== undefined && delayMs) throw invalid(`${at}due and delayMs: set only one of them`);
@@ -85,10 +93,10 @@ function encode(at: string, message: Message): Encoded {
   return { wire, bytes: sizeOf(wire), dedupId, randomId: message.dedupId === undefined };
 }
 
-function encodeHeaders(field: string, headers: NonNullable<Message["headers"]>): Header[] {
+export function encodeHeaders(field: string, headers: NonNullable<Message["headers"]>, max = MAX_HEADERS): Header[] {
   checkObject(field, headers);
   const entries = Object.entries(headers);
-  if (entries.length > MAX_HEADERS) throw invalid(`${field}: use at most ${MAX_HEADERS} headers`);
+  if (entries.length > max) throw invalid(`${field}: use at most ${max} headers`);
   return entries.map(([name, value]) => ({
     name: checkText(`${field}: a name`, name, MAX_KEY_BYTES),
     value: base64(`${field}: a value`, value, MAX_BODY_BYTES),

@@ -1,4 +1,5 @@
 import { types } from "node:util";
+import { brand } from "./brand.js";
 import { invalid } from "./errors.js";
 import { read, reasonOf } from "./failure.js";
 import { YEAR_MS } from "./time.js";
@@ -72,6 +73,8 @@ export class Release extends Outcome {
   }
 }
 
+for (const [name, type] of Object.entries({ Hold, Retry, Reject, Release })) brand(type, name);
+
 /** A delay is often computed from another service's answer, so a value out of range is cut and not refused. */
 function delayOf(outcome: string, seconds: number): number {
   if (typeof seconds !== "number" || Number.isNaN(seconds)) throw invalid(`${outcome}: seconds: pass a number`);
@@ -87,6 +90,11 @@ export function unhandled(why: string, delayMs: number, giveUpAfterMs: number): 
     delayMs: Math.ceil(Math.max(delayMs, MIN_UNHANDLED_DELAY_MS)),
     giveUpAfterMs: Math.ceil(giveUpAfterMs),
   };
+}
+
+/** An outcome that is returned by mistake must not finish the job. */
+export function throwIfOutcome(result: unknown): void {
+  if (requestedSettle(result)) throw result;
 }
 
 /** Returns the settle that a value asks for, if the value or one of its causes is an outcome. */

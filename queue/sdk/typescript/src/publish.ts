@@ -1,3 +1,4 @@
+import { brand } from "./brand.js";
 import { amend, cancelled, expected, isTransient, refusal, TierQError, unavailable } from "./errors.js";
 import type { Encoded } from "./message.js";
 import { locate, partitionOf } from "./partitions.js";
@@ -40,6 +41,7 @@ export class BatchError extends TierQError {
     Object.defineProperty(this, "results", { value: results }); // Not enumerable, so that a logged error stays short.
   }
 }
+brand(BatchError, "BatchError");
 
 const MAX_BATCH_BYTES = 1_000_000;
 const MAX_BATCH_MESSAGES = 1000;

@@ -2,8 +2,10 @@ import { TierQError } from "./errors.js";
 import { detailOf, headline, read, reasonOf } from "./failure.js";
 import { decodeJob, type Job, withPayload } from "./job.js";
 import { type Delivery, type Receipt, type Slots, STUCK_AFTER_MS } from "./link.js";
-import { ACK, GIVE_BACK, Reject, requestedSettle, unhandled } from "./outcomes.js";
+import { aroundJob } from "./middleware.js";
+import { ACK, GIVE_BACK, Reject, requestedSettle, throwIfOutcome, unhandled } from "./outcomes.js";
 import { Condition, HOUR_MS } from "./time.js";
+import { attachCircumstances, type Circumstances, failureOutcome } from "./verdict.js";
 import type { Settle } from "./wire.js";
 import type { LogFields, Route, WorkConfig } from "./work-options.js";
 
@@ -60,9 +62,10 @@ export class Runner {
     this.#hooks = hooks;
   }
 
-  add({ slot, message }: Delivery): void {
+  add({ slot, message }: Delivery, maxAttempts: number): void {
     const controller = new AbortController();
-    const job = decodeJob(this.#config.subscription.queue, message, controller.signal);
+    const limitOf = (kind: string) => Math.min(maxAttempts, this.#config.routes.get(kind)?.attempts ?? Infinity);
+    const job = decodeJob(this.#config.subscription, message, controller.signal, limitOf);
     const receipt = { partition: message.partition, address: message.address, receipt: message.receipt };
     const maxPerKey = message.maxInFlightPerKey ?? Infinity;
     const run: Run = { slot, job, receipt, controller, state: "waiting", maxPerKey };
@@ -98,8 +101,7 @@ export class Runner {
 
   async #execute(run: Run): Promise<void> {
     try {
-      const result = await (this.#cancelled.size > 0 ? this.#startInTurn(run) : this.#start(run));
-      if (requestedSettle(result)) throw result; // An outcome that is returned by mistake must not finish the job.
+      throwIfOutcome(await (this.#cancelled.size > 0 ? this.#startInTurn(run) : this.#start(run)));
       this.#end(run, true);
     } catch (error) {
       this.#end(run, false, error);
@@ -110,12 +112,18 @@ export class Runner {
     if (this.#succeeded.size > 0 && this.#succeeded.has(identityOf(run.job))) throw new NotStarted(ACK);
     if (this.#stopping || run.job.signal.aborted) throw new NotStarted(GIVE_BACK);
     const { handler, timeoutMs } = this.#route(run.job.kind);
-    const job = withPayload(run.job);
     if (!this.#slots.start(run.slot, timeoutMs)) throw new NotStarted(GIVE_BACK);
     run.state = "running";
     const expire = () => this.#cancel(run, reason("JOB_TIMEOUT", `the time limit of ${timeoutMs} ms has passed`));
     if (timeoutMs !== Infinity) run.timer = setTimeout(expire, timeoutMs);
-    return handler(job);
+    const { middleware } = this.#config;
+    if (middleware.length === 0) return handler(withPayload(run.job));
+    attachCircumstances(run.job, () => this.#circumstances(run.job));
+    return aroundJob(middleware, run.job, () => handler(withPayload(run.job)));
+  }
+
+  #circumstances(job: Job): Circumstances {
+    return { attempts: this.#config.routes.get(job.kind)?.attempts, stopping: this.#stopping };
   }
 
   #route(kind: string): Route {
@@ -210,13 +218,12 @@ export class Runner {
     this.#hooks.done(run.slot, settle, unlessStopped);
   }
 
-  /** An ordinary error uses no attempt after a stop or a lost lease, unless the time limit came first. */
   #reportFailure(run: Run, error: unknown): void {
     const cancellation: TierQError | undefined = run.job.signal.reason;
     const requested = requestedSettle(error);
-    const interrupted = cancellation ? cancellation.code !== "JOB_TIMEOUT" : this.#stopping;
+    const outcome = failureOutcome(run.job, error, this.#circumstances(run.job));
     const text = failureText(error, cancellation);
-    if (!requested && interrupted) {
+    if (outcome === "interrupted") {
       const expected = error === cancellation || read(error, "name") === "AbortError";
       const fields = { ...about(run.job), error: text };
       if (!expected) this.#config.log("warn", "a job was interrupted, and uses no attempt", fields);

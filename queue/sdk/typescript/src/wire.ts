@@ -89,6 +89,7 @@ export interface Message {
 
 export interface ReceiveResponse {
   messages?: Message[];
+  maxAttempts?: number;
   warning?: string;
 }
 

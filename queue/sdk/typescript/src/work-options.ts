@@ -12,6 +12,7 @@ import {
 } from "./check.js";
 import { invalid } from "./errors.js";
 import type { Handler, Handlers } from "./job.js";
+import { checkMiddleware, type Middleware } from "./middleware.js";
 import { HOUR_MS, YEAR_MS } from "./time.js";
 
 export type LogFields = Record<string, string | number>;
@@ -47,6 +48,8 @@ export interface WorkOptions<Jobs = Record<string, unknown>> {
   consumer?: string;
   /** Gets failed jobs and trouble with the fleet. Defaults to lines on stderr. */
   logger?: Logger;
+  /** Wraps each job that has a handler. The first is the outermost. */
+  middleware?: readonly Middleware[];
 }
 
 /** The options that the lease thread needs. */
@@ -63,12 +66,14 @@ export interface Subscription {
 
 export interface Route {
   handler: Handler;
+  attempts?: number;
   timeoutMs: number;
 }
 
 export interface WorkConfig {
   subscription: Subscription;
   routes: Map<string, Route>;
+  middleware: Middleware[];
   unknownKindDelayMs: number;
   unknownKindTimeoutMs: number;
   maxStuck: number;
@@ -90,6 +95,7 @@ const FIELDS = [
   "maxStuck",
   "consumer",
   "logger",
+  "middleware",
 ] as const;
 
 export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): WorkConfig {
@@ -108,6 +114,7 @@ export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>,
       leaseMs: leaseMs === undefined ? undefined : checkInteger("leaseMs", leaseMs, 1000, MAX_LEASE_MS),
     },
     routes: routesOf(options as WorkOptions, handlers),
+    middleware: checkMiddleware(options.middleware ?? []),
     unknownKindDelayMs: checkNumber("unknownKindDelayMs", unknownKindDelayMs, 0, YEAR_MS),
     unknownKindTimeoutMs: checkNumber("unknownKindTimeoutMs", options.unknownKindTimeoutMs ?? 24 * HOUR_MS, 1, YEAR_MS),
     maxStuck: checkInteger("maxStuck", options.maxStuck ?? Math.max(10, 2 * concurrency), 1, 1_000_000),

@@ -4,7 +4,6 @@ import { type FromThread, Slots, type ThreadData, type ToThread } from "./link.j
 import { locate } from "./partitions.js";
 import { Runner } from "./runner.js";
 import type { Settings } from "./settings.js";
-import { onStopSignal } from "./stop-signal.js";
 import { threadSource } from "./thread-source.js";
 import { onAbort } from "./time.js";
 import { parseToken, type TokenSource } from "./token.js";
@@ -13,11 +12,24 @@ import type { WorkConfig } from "./work-options.js";
 
 const LOCATE_LIMIT_MS = 6000;
 
+/** A worker that runs in the background. */
+export interface WorkerHandle {
+  /** A worker that waits for the hosts is "running". It is "failed" from its error on, also while it still drains. */
+  readonly state: "running" | "stopping" | "stopped" | "failed";
+  /** Why the worker has failed. */
+  readonly error: TierQError | undefined;
+  /** Resolves after a graceful stop, and rejects with the error. The error is logged, so nothing has to await this. */
+  readonly ended: Promise<void>;
+  /** Stops the worker gracefully, and resolves when it has ended, also if it has failed. */
+  stop(): Promise<void>;
+}
+
 /**
  * One call of TierQ.work. Handlers run on the caller's event loop, and the lease thread receives, extends and settles.
  * If the thread only extended, a blocked event loop would lose the jobs of a receive that is answered meanwhile.
  */
-export class Worker {
+export class Worker implements WorkerHandle {
+  readonly ended: Promise<void>;
   readonly #config: WorkConfig;
   readonly #transport: Transport;
   readonly #tokenSource: TokenSource | undefined;
@@ -26,6 +38,7 @@ export class Worker {
   #drained: Promise<void> | undefined;
   #failure: TierQError | undefined;
   #keyOrder: boolean | undefined;
+  #over = false;
 
   constructor(config: WorkConfig, settings: Settings, transport: Transport, tokenSource?: TokenSource) {
     const { subscription } = config;
@@ -41,11 +54,27 @@ export class Worker {
       fail: (error) => this.#stop(error),
       hasKeyOrder: () => this.#hasKeyOrder(),
     });
+    this.ended = this.#run();
+    this.ended.catch(() => {});
   }
 
-  async run(): Promise<void> {
-    const stop = () => this.#stop();
-    const forget = this.#config.signal ? onAbort(this.#config.signal, stop) : onStopSignal(stop);
+  get state(): WorkerHandle["state"] {
+    if (this.#failure) return "failed";
+    return this.#over ? "stopped" : this.#drained ? "stopping" : "running";
+  }
+
+  get error(): TierQError | undefined {
+    return this.#failure;
+  }
+
+  async stop(): Promise<void> {
+    this.#stop();
+    await this.ended.catch(() => {});
+  }
+
+  async #run(): Promise<void> {
+    const forget = onAbort(this.#config.signal, () => this.#stop());
+    if (this.#config.signal?.aborted) this.#stop();
     try {
       await new Promise<void>((resolve, reject) => {
         this.#thread.on("message", (event: FromThread) => (event.type === "stopped" ? resolve() : this.#handle(event)));
@@ -60,13 +89,14 @@ export class Worker {
     await this.#drained;
     await this.#thread.terminate();
     forget();
+    this.#over = true;
     if (this.#failure) throw this.#failure;
   }
 
   #handle(event: FromThread): void {
     switch (event.type) {
       case "jobs":
-        for (const delivery of event.deliveries) this.#runner.add(delivery);
+        for (const delivery of event.deliveries) this.#runner.add(delivery, event.maxAttempts);
         break;
       case "lost":
         this.#runner.loseLease(event.slot);
@@ -74,11 +104,25 @@ export class Worker {
       case "warning":
         this.#config.log("warn", event.message, event.fields);
         break;
+      case "refused":
+        this.#tellRefused(event.id, event.code);
+        break;
       case "needToken":
         void this.#sendToken();
         break;
       case "failed":
         this.#stop(new TierQError(event.error));
+    }
+  }
+
+  #tellRefused(id: string, code: string): void {
+    const { queue, group } = this.#config.subscription;
+    for (const layer of this.#config.middleware) {
+      try {
+        layer.onRefusedSettle?.({ queue, group: group || "$default", id, code });
+      } catch (error) {
+        this.#config.log("warn", "a middleware's onRefusedSettle has failed", { job: id, error: describe(error) });
+      }
     }
   }
 

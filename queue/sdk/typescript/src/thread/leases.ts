@@ -62,8 +62,8 @@ export class Leases {
     return this.#settler.size;
   }
 
-  /** Hands messages to the worker. */
-  deliver(messages: Message[]): void {
+  /** Hands messages to the worker. maxAttempts is the group's limit, or Infinity. */
+  deliver(messages: Message[], maxAttempts: number): void {
     const deliveries: Delivery[] = [];
     for (const message of messages) {
       this.#group.leaseMs = Number(message.leaseMs ?? this.#group.leaseMs);
@@ -72,7 +72,7 @@ export class Leases {
       if (slot === undefined) this.settleUnheld(message, GIVE_BACK);
       else deliveries.push(this.#hold(slot, message));
     }
-    if (deliveries.length > 0) this.#group.post({ type: "jobs", deliveries });
+    if (deliveries.length > 0) this.#group.post({ type: "jobs", deliveries, maxAttempts });
     if (messages.length > 0) this.#extendWithin(this.#group.leaseMs / 3);
   }
 

@@ -89,11 +89,11 @@ export class Receiver {
     return !this.#stopping;
   }
 
-  #take({ messages = [], warning }: ReceiveResponse): void {
+  #take({ messages = [], maxAttempts, warning }: ReceiveResponse): void {
     if (warning && !this.#warned) this.#group.warn("the host has a warning", { warning });
     this.#warned ||= Boolean(warning);
     if (this.#stopping) this.#giveBack(messages.filter((message) => !this.#leases.adopt(message)));
-    else this.#leases.deliver(messages);
+    else this.#leases.deliver(messages, maxAttempts || Infinity);
   }
 
   /** Gives up on a silent host, but leaves the request open. A late answer's leases may be over, so they go back. */

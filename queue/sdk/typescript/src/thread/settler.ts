@@ -96,6 +96,7 @@ export class Settler {
       this.#enqueue(entry);
     } else {
       this.#group.warn("a settle has failed, so its job may run again", fields);
+      this.#group.post({ type: "refused", id: entry.lease.job, code: error.code });
       this.#end(entry);
     }
   }
