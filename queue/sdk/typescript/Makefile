@@ -6,9 +6,7 @@ INSTALLED := node_modules/.package-lock.json
 .PHONY: build link-examples check test dist
 
 build: $(INSTALLED)
-	rm -rf dist
-	$(BIN)/tsc
-	node embed-thread.js
+	node build.js
 
 $(INSTALLED): package-lock.json
 	npm ci --prefer-offline --include=dev --ignore-scripts --no-audit --no-fund
@@ -20,6 +18,7 @@ link-examples: build
 
 check: link-examples
 	$(BIN)/biome ci --error-on-warnings .
+	$(BIN)/tsc --noEmit
 	$(BIN)/tsc -p test
 	cd $(EXAMPLES) && $(BIN)/biome ci --error-on-warnings . && $(BIN)/tsc --typeRoots $(CURDIR)/node_modules/@types
 
@@ -27,8 +26,7 @@ test: link-examples
 	$(if $(TIERQ_BIN),,$(error set TIERQ_BIN to the path of the tierq program))
 	node --test --test-timeout=300000 --test-concurrency=2 test/*.test.js $(EXAMPLES)/*.test.ts
 
-dist: build
+dist: $(INSTALLED)
 	$(if $(OUT),,$(error set OUT to the directory for the tarball))
 	mkdir -p "$(OUT)"
-	cp ../../../LICENSE .
 	npm pack --silent --pack-destination "$(OUT)"

@@ -9,5 +9,7 @@ const { outputFiles } = buildSync({
   platform: "node",
   write: false,
 });
-writeFileSync("dist/thread-source.js", `export const threadSource = ${JSON.stringify(outputFiles[0].text)};\n`);
-rmSync("dist/thread", { recursive: true });
+const source = JSON.stringify(outputFiles[0].text);
+writeFileSync("dist/thread-source.js", `export const threadSource = ${source};\n`);
+writeFileSync("dist/cjs/thread-source.js", `exports.threadSource = ${source};\n`);
+for (const dir of ["dist/thread", "dist/cjs/thread"]) rmSync(dir, { recursive: true });
