@@ -1,5 +1,6 @@
 // Checks of arguments, since JavaScript callers have no compiler. No error repeats a value, which may be a secret.
 import { invalid } from "./errors.js";
+import { MAX_LEASE_MS } from "./time.js";
 
 export function checkObject(field: string, value: unknown): void {
   if (Object.prototype.toString.call(value) !== "[object Object]") throw invalid(`${field}: pass a plain object`);
@@ -37,6 +38,15 @@ export function checkKind(field: string, kind: string): string {
 export function checkName(field: string, name: string): string {
   if (typeof name === "string" && /^[\w-][\w.-]{0,79}$/.test(name)) return name;
   throw invalid(`${field}: use 1 to 80 of A-Z a-z 0-9 . _ - and do not begin with a dot`);
+}
+
+/** Returns a group's name as the protocol has it, which is "" for $default. */
+export function groupName(name: string): string {
+  return name === "" || name === "$default" ? "" : checkName("group", name);
+}
+
+export function checkTimeout(field: string, ms: number): number {
+  return ms === Infinity ? ms : checkNumber(field, ms, 1, MAX_LEASE_MS);
 }
 
 export function checkSignal(signal: AbortSignal | undefined): AbortSignal | undefined {

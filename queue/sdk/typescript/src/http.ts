@@ -23,6 +23,7 @@ export interface PostOptions {
 export interface Response {
   status: number;
   text: string;
+  retryAfter?: string;
 }
 
 /** The cause of the error for a host that has not answered in time. */
@@ -39,7 +40,7 @@ export class Connections {
   constructor(files: TlsOptions | undefined) {
     const { Agent } = files ? https : http;
     this.#files = files;
-    this.#tls = files && loadTls(files);
+    this.loadCertificates();
     this.#pooled = new Agent({ keepAlive: true, timeout: IDLE_LIMIT_MS, maxCachedSessions: 0 });
     this.#unpooled = new Agent({ maxCachedSessions: 0 });
   }
@@ -71,8 +72,10 @@ export class Connections {
     try {
       return await exchange(request, body, options.onData);
     } catch (error) {
+      if (signal?.reason?.name === "TimeoutError") this.closeIdle(addr);
       if (signal?.aborted) throw cancelled(signal, connected ? "maybe" : "none");
-      this.#reset();
+      this.closeIdle(addr);
+      this.#renewCertificates();
       throw failure(addr, error as NodeJS.ErrnoException, connected);
     } finally {
       clearTimeout(timer);
@@ -81,13 +84,23 @@ export class Connections {
     }
   }
 
-  /** Closes the idle connections, which have probably failed too, and picks up renewed certificates. */
-  #reset(): void {
-    for (const socket of Object.values(this.#pooled.freeSockets).flat()) socket?.destroy();
+  /** Closes the idle connections to an address after one has failed, because they have probably failed too. */
+  closeIdle({ host, port }: Address): void {
+    for (const [name, sockets = []] of Object.entries(this.#pooled.freeSockets)) {
+      if (name.startsWith(`${host}:${port}:`)) for (const socket of [...sockets]) socket.destroy();
+    }
+  }
+
+  /** Reads the certificate files for the connections that follow. */
+  loadCertificates(): void {
+    this.#tls = this.#files && loadTls(this.#files);
+  }
+
+  #renewCertificates(): void {
     if (!this.#files || now() < this.#nextReload) return;
     this.#nextReload = now() + RELOAD_GAP_MS;
     try {
-      this.#tls = loadTls(this.#files);
+      this.loadCertificates();
     } catch {
       // The files may be half replaced. The old certificates stay in use until the next failure.
     }
@@ -105,7 +118,10 @@ function exchange(request: http.ClientRequest, body: string, onData?: () => void
         bytes += chunk.length;
         if (bytes > MAX_RESPONSE_BYTES) request.destroy(new Error("the answer is larger than 64 MiB"));
       });
-      response.on("end", () => resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() }));
+      response.on("end", () => {
+        const text = Buffer.concat(chunks).toString();
+        resolve({ status: response.statusCode ?? 0, text, retryAfter: response.headers["retry-after"] });
+      });
     });
     request.end(body);
   });

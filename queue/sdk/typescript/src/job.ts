@@ -1,4 +1,4 @@
-import { Reject } from "./outcomes.js";
+import type { Json } from "./payload.js";
 import { type Header, KIND_HEADER, type Message } from "./wire.js";
 
 export interface Job<Payload = unknown> {
@@ -10,7 +10,7 @@ export interface Job<Payload = unknown> {
   /** The consumer group, or "$default". */
   readonly group: string;
   readonly kind: string;
-  /** The body, parsed as JSON. Nothing checks its type at run time. */
+  /** The decoded body. Only a validator checks its type at run time. */
   readonly payload: Payload;
   /** The JSON text, for example to read integers above 2^53 exactly. */
   readonly body: string;
@@ -35,8 +35,17 @@ export interface Job<Payload = unknown> {
 /** Finishes its job by returning, and fails the job by throwing. A handler may be async. */
 export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
 
-/** A handler for each kind that a worker runs. */
-export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Jobs[Kind]> };
+/** A handler for each kind that a worker runs. A payload has its JSON form, unless the handler declares its type. */
+export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Json<Jobs[Kind]>> | Declared<Jobs[Kind]> };
+
+/**
+ * A handler that declares the type that was enqueued, as a decoder can restore it. The compiler infers no parameter
+ * from these two signatures, so a handler without a declared type gets the JSON form.
+ */
+interface Declared<Payload> {
+  (job: Job<Payload>): unknown;
+  <_>(job: Job<Payload>): unknown;
+}
 
 /** Makes a job with which a test can call a handler. The payload passes through JSON, as a real payload does. */
 export function testJob<Payload>(payload: Payload, fields: Partial<Omit<Job, "payload">> = {}): Job<Payload> {
@@ -80,15 +89,6 @@ export function decodeJob(
     publishedAt: new Date(Number(message.publishedUnixMs ?? 0)),
     signal,
   };
-}
-
-export function withPayload(job: Job): Job {
-  try {
-    return { ...job, payload: JSON.parse(job.body) };
-  } catch {
-    // The parser's error quotes the payload, which must stay out of logs.
-    throw new Reject("the payload does not decode: the body is not JSON");
-  }
 }
 
 export function decodeHeaders(list: Header[] = []): Record<string, string> {

@@ -1,14 +1,21 @@
-// The messages and the memory that a worker shares with its lease thread.
+// The messages and the memory that a worker shares with the lease thread.
+import type { MessagePort } from "node:worker_threads";
 import type { ErrorFields } from "./errors.js";
+import type { LogFields } from "./logger.js";
 import type { Settings } from "./settings.js";
 import { now } from "./time.js";
 import type { Message, Settle } from "./wire.js";
-import type { LogFields, Subscription } from "./work-options.js";
+import type { Subscription } from "./work-options.js";
 
 /** How long a handler may take to return after its signal has aborted. */
 export const STUCK_AFTER_MS = 1000;
+/** The least time between two equal warnings, so that an outage does not flood the log. */
+export const WARNING_GAP_MS = 10_000;
 
+/** What the thread needs to serve one worker. */
 export interface ThreadData {
+  /** Carries FromThread and ToThread. */
+  port: MessagePort;
   settings: Settings;
   subscription: Subscription;
   hasTokenFunction: boolean;
@@ -28,6 +35,7 @@ export type FromThread =
   | { type: "refused"; id: string; code: string }
   | { type: "needToken" }
   | { type: "failed"; error: ErrorFields }
+  | { type: "crashed"; reason: string }
   | { type: "stopped" };
 
 /** The fields of a message with which the thread can settle it. */

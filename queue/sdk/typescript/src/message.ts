@@ -1,7 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import { checkFields, checkInteger, checkKind, checkNumber, checkObject, checkText } from "./check.js";
-import { describe, invalid } from "./errors.js";
+import { invalid } from "./errors.js";
+import type { Codec } from "./payload.js";
 import { YEAR_MS } from "./time.js";
 import { type Header, KIND_HEADER, type OutMessage } from "./wire.js";
 
@@ -29,7 +30,7 @@ export interface Message extends MessageOptions {
 
 export interface Encoded {
   wire: OutMessage;
-  /** An upper bound on the message's size in a batch. */
+  /** An upper bound on the message's size in a request. */
   bytes: number;
   dedupId: string;
   randomId: boolean;
@@ -40,27 +41,19 @@ const MESSAGE_FIELDS = ["body", ...MESSAGE_OPTIONS] as const;
 const MAX_BODY_BYTES = (16 << 20) - 1024;
 const MAX_KEY_BYTES = 255;
 const MAX_HEADERS = 64;
-const OVERHEAD_BYTES = 32;
-
-export function toJson(field: string, value: unknown): string {
-  try {
-    const json = JSON.stringify(value);
-    if (json === undefined) throw new Error("use null for an empty value");
-    return json;
-  } catch (error) {
-    throw invalid(`${field}: the value has no JSON form: ${describe(error)}`, error);
-  }
-}
+/** The most that names, numbers and punctuation add to a message, and to a header, in a request's JSON. */
+const MESSAGE_OVERHEAD_BYTES = 128;
+const HEADER_OVERHEAD_BYTES = 24;
 
 /** Encodes a job. Errors put `at` before the name of a field. */
-export function encodeJob(at: string, kind: string, payload: unknown, options: MessageOptions): Encoded {
+export function encodeJob(codec: Codec, at: string, kind: string, payload: unknown, options: MessageOptions): Encoded {
   const { headers = {} } = options;
   checkObject(`${at}headers`, headers);
   if (Object.hasOwn(headers, KIND_HEADER)) throw invalid(`${at}headers: "kind" names the job's kind: use another name`);
   return encode(at, {
     ...options,
     headers: { [KIND_HEADER]: checkKind(`${at}kind`, kind), ...headers },
-    body: toJson(`${at}payload`, payload),
+    body: codec.encode(`${at}payload`, payload),
   });
 }
 
@@ -116,7 +109,9 @@ function unixMs(field: string, date: Date): number {
 }
 
 function sizeOf({ body, dedupId, key = "", headers }: OutMessage): number {
-  let bytes = OVERHEAD_BYTES + body.length + dedupId.length + key.length;
-  for (const { name, value = "" } of headers) bytes += OVERHEAD_BYTES + Buffer.byteLength(name) + value.length;
+  let bytes = MESSAGE_OVERHEAD_BYTES + body.length + dedupId.length + key.length;
+  for (const { name, value = "" } of headers) {
+    bytes += HEADER_OVERHEAD_BYTES + Buffer.byteLength(JSON.stringify(name)) + value.length;
+  }
   return bytes;
 }

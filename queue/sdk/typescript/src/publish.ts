@@ -1,10 +1,14 @@
 import { brand } from "./brand.js";
+import type { Declarations } from "./declarations.js";
 import { amend, cancelled, expected, isTransient, refusal, TierQError, unavailable } from "./errors.js";
+import type { Log } from "./logger.js";
 import type { Encoded } from "./message.js";
 import { locate, partitionOf } from "./partitions.js";
+import { ForeignAnswer } from "./proxy.js";
 import { Retries } from "./retries.js";
 import { Semaphore } from "./semaphore.js";
 import { Throttle } from "./throttle.js";
+import { now } from "./time.js";
 import type { Transport } from "./transport.js";
 import type { PublishRequest, PublishResponse, PublishResult } from "./wire.js";
 
@@ -43,7 +47,8 @@ export class BatchError extends TierQError {
 }
 brand(BatchError, "BatchError");
 
-const MAX_BATCH_BYTES = 1_000_000;
+/** Keeps a whole request below 1,000,000 bytes, and so below nginx's default limit. */
+const MAX_BATCH_BYTES = 999_000;
 const MAX_BATCH_MESSAGES = 1000;
 /** Keeps a Promise.all over many publishes from using up the process's file descriptors. */
 const MAX_REQUESTS = 64;
@@ -62,17 +67,23 @@ interface Item {
 interface Target {
   queue: string;
   timeoutMs: number;
+  /** Covers all waiting until the next request is answered, and then starts anew. */
+  deadline: number;
   signal?: AbortSignal;
   atomic: boolean;
 }
 
 export class Publisher {
   readonly #transport: Transport;
+  readonly #declarations: Declarations;
+  readonly #log: Log;
   readonly #requests = new Semaphore(MAX_REQUESTS);
   readonly #throttle = new Throttle();
 
-  constructor(transport: Transport) {
+  constructor(transport: Transport, declarations: Declarations, log: Log) {
     this.#transport = transport;
+    this.#declarations = declarations;
+    this.#log = log;
   }
 
   /** Returns a result for each message. Requests go one at a time, and none follows a request that was given up. */
@@ -83,31 +94,38 @@ export class Publisher {
     signal?: AbortSignal,
   ): Promise<(Published | TierQError)[]> {
     const items = messages.map((message): Item => ({ message, inDoubt: false }));
+    const target = { queue, timeoutMs, deadline: now() + timeoutMs, signal, atomic: false };
     try {
-      const partitions = await this.#orderedPartitions(queue, items, timeoutMs, signal);
-      const target = { queue, timeoutMs, signal, atomic: partitions !== undefined };
-      for (const sequence of partitions ?? [items]) {
-        for (const batch of split(sequence)) await this.#storeValid(target, batch);
-      }
+      await this.#storeAll(target, items).catch(async (error) => {
+        if (expected(error).code !== "UNKNOWN_QUEUE" || !this.#declarations.hasLazyQueue(queue)) throw error;
+        await this.#declarations.applyLazy({ deadline: target.deadline, signal, log: this.#log });
+        await this.#storeAll(
+          target,
+          items.filter((item) => !item.result),
+        );
+      });
     } catch (error) {
       for (const item of items) item.result ??= failed(item, expected(error));
     }
     return items.flatMap((item) => item.result ?? []);
   }
 
+  async #storeAll(target: Target, items: Item[]): Promise<void> {
+    const partitions = await this.#orderedPartitions(target, items);
+    target.atomic = partitions !== undefined;
+    for (const sequence of partitions ?? [items]) {
+      for (const batch of split(sequence)) await this.#storeValid(target, batch);
+    }
+  }
+
   /**
    * A nearly full partition can refuse a message and store a smaller one behind it. If that could break key order,
    * this returns the items of each partition, which must then go in atomic requests.
    */
-  async #orderedPartitions(
-    queue: string,
-    items: Item[],
-    timeoutMs: number,
-    signal?: AbortSignal,
-  ): Promise<Item[][] | undefined> {
+  async #orderedPartitions({ queue, deadline, signal }: Target, items: Item[]): Promise<Item[][] | undefined> {
     const keys = items.flatMap((item) => item.message.wire.key || []);
     if (new Set(keys).size === keys.length) return undefined;
-    const { keyOrder, partitions } = await locate(this.#transport, queue, timeoutMs, signal);
+    const { keyOrder, partitions } = await locate(this.#transport, queue, deadline - now(), signal);
     if (!keyOrder) return undefined;
     const lists = Array.from({ length: partitions }, (): Item[] => []);
     for (const item of items) {
@@ -117,7 +135,7 @@ export class Publisher {
     return lists;
   }
 
-  /** A host refuses the neighbours of an invalid message too, so this halves a request until that message is alone. */
+  /** The neighbours of an invalid or too large message are refused too, so this halves a request until it is alone. */
   async #storeValid(target: Target, batch: Item[]): Promise<void> {
     await this.#store(target, batch);
     const refused = batch.filter((item) => item.result instanceof TierQError);
@@ -128,7 +146,7 @@ export class Publisher {
   }
 
   async #store(target: Target, batch: Item[]): Promise<void> {
-    const retries = new Retries(this.#transport, target.timeoutMs, target.signal);
+    const retries = new Retries(this.#transport, target.deadline - now(), target.signal);
     let error: TierQError | undefined;
     for (let open = batch; open.length > 0; open = open.filter((item) => !item.result)) {
       if (error) await retries.after(error);
@@ -137,6 +155,7 @@ export class Publisher {
         return this.#try(target, open, retries).finally(() => this.#requests.release());
       });
     }
+    target.deadline = now() + target.timeoutMs;
   }
 
   async #acquireRequest(retries: Retries, last: TierQError | undefined): Promise<void> {
@@ -163,11 +182,16 @@ export class Publisher {
       const error = expected(thrown);
       for (const item of items) {
         item.inDoubt ||= error.effect !== "none";
-        if (error.class === "permanent" && error.status === 400) item.result = failed(item, error);
+        if (mayBeDueToOneMessage(error)) item.result = failed(item, error);
       }
       return error;
     }
   }
+}
+
+/** A host's 400 names an invalid message. A proxy's 400 is about the whole request, but its 413 is about the size. */
+function mayBeDueToOneMessage(error: TierQError): boolean {
+  return error.class === "permanent" && error.status === (error.cause instanceof ForeignAnswer ? 413 : 400);
 }
 
 /** Takes the host's result for an item, and returns the error if the item should be repeated. */

@@ -74,16 +74,20 @@ export interface CallLimits {
   timeoutMs: number;
   signal?: AbortSignal;
   idempotent: boolean;
+  /** The time for one try of an idempotent call. Defaults to a third of timeoutMs. */
+  tryMs?: number;
+  /** Called before each further try. */
+  onRetry?(error: TierQError): void;
 }
 
 /** Makes a call with retries. Only an idempotent call is repeated after an unknown outcome. */
 export async function call<T>(transport: Transport, method: string, request: object, limits: CallLimits): Promise<T> {
-  const { timeoutMs, signal, idempotent } = limits;
+  const { timeoutMs, signal, idempotent, tryMs = timeoutMs / 3 } = limits;
   const retries = new Retries(transport, timeoutMs, signal);
   let inDoubt = false;
   try {
     for (;;) {
-      const limitMs = Math.min(retries.leftMs, idempotent ? timeoutMs / 3 : Infinity);
+      const limitMs = Math.min(retries.leftMs, idempotent ? tryMs : Infinity);
       try {
         return await transport.send<T>(method, request, { limitMs, signal, newConnection: !idempotent });
       } catch (thrown) {
@@ -95,6 +99,7 @@ export async function call<T>(transport: Transport, method: string, request: obj
           throw retries.explain(error);
         }
         await retries.after(error);
+        limits.onRetry?.(error);
       }
     }
   } catch (error) {

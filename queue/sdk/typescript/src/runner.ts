@@ -1,13 +1,16 @@
+import { isolated } from "./context.js";
 import { TierQError } from "./errors.js";
 import { detailOf, headline, read, reasonOf } from "./failure.js";
-import { decodeJob, type Job, withPayload } from "./job.js";
+import { decodeJob, type Job } from "./job.js";
+import { delayAfter } from "./kind.js";
 import { type Delivery, type Receipt, type Slots, STUCK_AFTER_MS } from "./link.js";
+import type { LogFields } from "./logger.js";
 import { aroundJob } from "./middleware.js";
 import { ACK, GIVE_BACK, Reject, requestedSettle, throwIfOutcome, unhandled } from "./outcomes.js";
 import { Condition, HOUR_MS } from "./time.js";
 import { attachCircumstances, type Circumstances, failureOutcome } from "./verdict.js";
 import type { Settle } from "./wire.js";
-import type { LogFields, Route, WorkConfig } from "./work-options.js";
+import type { Route, WorkConfig } from "./work-options.js";
 
 /** A job whose earlier run is stuck comes again after this delay, and becomes a dead letter after a day. */
 const STILL_RUNS = unhandled("an earlier run of the job has not ended", 5000, 24 * HOUR_MS);
@@ -15,7 +18,7 @@ const STILL_RUNS = unhandled("an earlier run of the job has not ended", 5000, 24
 const CROSSING_MS = 60_000;
 
 export interface RunnerHooks {
-  done(slot: number, settle: Settle, unlessStopped: boolean): void;
+  done(slot: number, settle: Settle, unlessStopped: boolean, error?: unknown): void;
   /** Acks a job that has been reported as done. */
   succeeded(message: Receipt): void;
   /** Stops the worker with an error. */
@@ -52,6 +55,8 @@ export class Runner {
   readonly #cancelled = new Set<Run>();
   /** The jobs that have succeeded within CROSSING_MS although their lease may have been over. */
   readonly #succeeded = new Set<string>();
+  /** The kinds for which the log has said that an integer was rounded. */
+  readonly #rounding = new Set<string>();
   readonly #changed = new Condition();
   #stuck = 0;
   #stopping = false;
@@ -62,7 +67,17 @@ export class Runner {
     this.#hooks = hooks;
   }
 
-  add({ slot, message }: Delivery, maxAttempts: number): void {
+  /** Starts a job in its turn. maxAttempts is the group's limit, or Infinity. */
+  add(delivery: Delivery, maxAttempts: number): void {
+    if (this.#toStart.push(this.#admit(delivery, maxAttempts)) === 1) setImmediate(() => this.#startNext());
+  }
+
+  /** Starts a job without a timer, which a test may have replaced. */
+  runAtOnce(delivery: Delivery, maxAttempts: number): void {
+    void isolated(() => this.#execute(this.#admit(delivery, maxAttempts)));
+  }
+
+  #admit({ slot, message }: Delivery, maxAttempts: number): Run {
     const controller = new AbortController();
     const limitOf = (kind: string) => Math.min(maxAttempts, this.#config.routes.get(kind)?.attempts ?? Infinity);
     const job = decodeJob(this.#config.subscription, message, controller.signal, limitOf);
@@ -70,7 +85,7 @@ export class Runner {
     const maxPerKey = message.maxInFlightPerKey ?? Infinity;
     const run: Run = { slot, job, receipt, controller, state: "waiting", maxPerKey };
     this.#bySlot.set(slot, run);
-    if (this.#toStart.push(run) === 1) setImmediate(() => this.#startNext());
+    return run;
   }
 
   loseLease(slot: number): void {
@@ -92,11 +107,14 @@ export class Runner {
     for (const run of this.#bySlot.values()) this.#cancel(run, why);
   }
 
-  /** Starts one job in each turn of the event loop, so results, I/O and signals pass between handlers that block. */
+  /**
+   * Starts one job in each turn of the event loop, so results, I/O and signals pass between handlers that block. The
+   * next turn is booked first, so it inherits nothing that the job puts into its async context.
+   */
   #startNext(): void {
     const run = this.#toStart.shift() as Run;
     if (this.#toStart.length > 0) setImmediate(() => this.#startNext());
-    void this.#execute(run);
+    void isolated(() => this.#execute(run));
   }
 
   async #execute(run: Run): Promise<void> {
@@ -111,15 +129,35 @@ export class Runner {
   #start(run: Run): unknown {
     if (this.#succeeded.size > 0 && this.#succeeded.has(identityOf(run.job))) throw new NotStarted(ACK);
     if (this.#stopping || run.job.signal.aborted) throw new NotStarted(GIVE_BACK);
-    const { handler, timeoutMs } = this.#route(run.job.kind);
+    const route = this.#route(run.job.kind);
+    const { timeoutMs } = route;
     if (!this.#slots.start(run.slot, timeoutMs)) throw new NotStarted(GIVE_BACK);
     run.state = "running";
     const expire = () => this.#cancel(run, reason("JOB_TIMEOUT", `the time limit of ${timeoutMs} ms has passed`));
     if (timeoutMs !== Infinity) run.timer = setTimeout(expire, timeoutMs);
     const { middleware } = this.#config;
-    if (middleware.length === 0) return handler(withPayload(run.job));
+    if (middleware.length === 0) return this.#handle(route, run.job);
     attachCircumstances(run.job, () => this.#circumstances(run.job));
-    return aroundJob(middleware, run.job, () => handler(withPayload(run.job)));
+    return aroundJob(middleware, run.job, () => this.#handle(route, run.job));
+  }
+
+  #handle({ handler, attempts = Infinity }: Route, job: Job): unknown {
+    if (job.attempt > attempts) {
+      throw new Reject(
+        `the kind's limit of ${attempts} attempts is used up: ${job.lastFailure || "no reason is known"}`,
+      );
+    }
+    const { codec, log } = this.#config;
+    const payload = codec.decode(job.body);
+    if (!this.#rounding.has(job.kind) && codec.rounds(job.body)) {
+      this.#rounding.add(job.kind);
+      log(
+        "warn",
+        "a payload has an integer beyond 2^53, which is rounded: send a string, or use a decoder",
+        about(job),
+      );
+    }
+    return handler({ ...job, payload });
   }
 
   #circumstances(job: Job): Circumstances {
@@ -203,7 +241,12 @@ export class Runner {
       this.#hooks.succeeded(run.receipt);
       this.#config.log("warn", "a stuck handler has succeeded, so its job is finished", fields);
     } else {
-      this.#config.log("warn", "a stuck handler has ended", { ...fields, error: reasonOf(headline(error), error) });
+      this.#config.log(
+        "warn",
+        "a stuck handler has ended",
+        { ...fields, error: reasonOf(headline(error), error) },
+        error,
+      );
     }
   }
 
@@ -213,30 +256,45 @@ export class Runner {
     setTimeout(() => this.#succeeded.delete(identity), CROSSING_MS).unref();
   }
 
-  #report(run: Run, settle: Settle, unlessStopped = false): void {
+  #report(run: Run, settle: Settle, unlessStopped = false, error?: unknown): void {
     this.#bySlot.delete(run.slot);
-    this.#hooks.done(run.slot, settle, unlessStopped);
+    this.#hooks.done(run.slot, settle, unlessStopped, error);
   }
 
   #reportFailure(run: Run, error: unknown): void {
-    const cancellation: TierQError | undefined = run.job.signal.reason;
+    const { job } = run;
+    const cancellation: TierQError | undefined = job.signal.reason;
     const requested = requestedSettle(error);
-    const outcome = failureOutcome(run.job, error, this.#circumstances(run.job));
-    const text = failureText(error, cancellation);
-    if (outcome === "interrupted") {
+    const outcome = failureOutcome(job, error, this.#circumstances(job));
+    if (requested?.method === "Release") {
+      this.#report(run, requested, false, error);
+    } else if (outcome === "interrupted") {
       const expected = error === cancellation || read(error, "name") === "AbortError";
-      const fields = { ...about(run.job), error: text };
-      if (!expected) this.#config.log("warn", "a job was interrupted, and uses no attempt", fields);
+      const fields = { ...about(job), error: failureText(error, cancellation) };
+      if (!expected) this.#config.log("warn", "a job was interrupted, and uses no attempt", fields, error);
       this.#report(run, GIVE_BACK);
-      return;
-    }
-    const settle = requested ?? { method: "Nack", reason: text };
-    if (settle.method === "Nack" || settle.method === "Reject") {
-      const detail = detailOf(error);
-      this.#config.log("warn", "a job has failed", { ...about(run.job), error: settle.reason, stack: detail });
-      this.#report(run, { ...settle, detail }, !requested && !cancellation);
     } else {
-      this.#report(run, settle);
+      const asked = requested as { reason: string; delayMs?: number } | undefined;
+      const [reason, detail] = [asked?.reason ?? failureText(error, cancellation), detailOf(error)];
+      const willRetry = outcome === "nack" && job.maxAttempts !== undefined && !job.lastAttempt;
+      const fields = { ...about(job), error: reason, stack: detail };
+      this.#config.log(willRetry ? "warn" : "error", "a job has failed", fields, error);
+      const settle: Settle =
+        outcome === "reject"
+          ? { method: "Reject", reason, detail }
+          : { method: "Nack", reason, detail, delayMs: asked?.delayMs ?? this.#backoffOf(job) };
+      this.#report(run, settle, !requested && !cancellation, error);
+    }
+  }
+
+  /** Returns the kind's delay, or undefined for the group's backoff. */
+  #backoffOf(job: Job): number | undefined {
+    try {
+      return delayAfter(this.#config.routes.get(job.kind) ?? {}, job.attempt);
+    } catch (error) {
+      const fields = { ...about(job), error: reasonOf(headline(error), error), stack: detailOf(error) };
+      this.#config.log("warn", "a kind's backoff has failed, so the group's backoff applies", fields, error);
+      return undefined;
     }
   }
 }

@@ -2,6 +2,8 @@ import { statSync } from "node:fs";
 import { resolve } from "node:path";
 import { checkFields, checkText } from "./check.js";
 import { invalid } from "./errors.js";
+import type { Logger } from "./logger.js";
+import type { CodecOptions } from "./payload.js";
 import { parseToken, readToken, type TokenSource } from "./token.js";
 
 /** The files are PEM. The client reads them again after a connection has failed, so they can be renewed in place. */
@@ -17,7 +19,7 @@ export interface TlsOptions {
 }
 
 /** An option that is left out comes from the environment variable in parentheses. */
-export interface ClientOptions {
+export interface ClientOptions extends CodecOptions {
   /** The full hosts, as host:port or URLs (TIERQ_ADDR). Defaults to 127.0.0.1:7188. */
   addrs?: string | readonly string[];
   /** A token (TIERQ_TOKEN), or a function that is called for the first token and after each refusal. */
@@ -28,6 +30,8 @@ export interface ClientOptions {
   tenant?: string;
   /** Turns TLS on, as an https:// address or a TLS variable does. false ignores the TLS variables. */
   tls?: boolean | TlsOptions;
+  /** Gets the warnings of declarations, and is the default of the client's workers. Defaults to lines on stderr. */
+  logger?: Logger;
 }
 
 export interface Address {
@@ -52,7 +56,7 @@ type Env = Record<string, string | undefined>;
 const MAX_PATH_BYTES = 4096;
 
 export function readSettings(options: ClientOptions, env: Env): Settings {
-  checkFields("options", options, ["addrs", "token", "tokenFile", "tenant", "tls"]);
+  checkFields("options", options, ["addrs", "token", "tokenFile", "tenant", "tls", "encoder", "decoder", "logger"]);
   const field = options.addrs === undefined ? "TIERQ_ADDR" : "addrs";
   const list = String(options.addrs ?? (env.TIERQ_ADDR || "127.0.0.1:7188"));
   const addrs = list

@@ -1,11 +1,15 @@
-// What TierQ.getJob returns.
-import { invalid } from "./errors.js";
+// What TierQ.getJob and TierQ.cancelJob return.
+import { invalid, unavailable } from "./errors.js";
 import { decodeHeaders, decodeText } from "./job.js";
 import type * as wire from "./wire.js";
 import { KIND_HEADER } from "./wire.js";
 
 const STATES = ["ready", "in_flight", "retrying", "delayed", "blocked", "dead", "finished", "moved"] as const;
 const OUTCOMES = ["failed", "rejected", "expired", "lost", "unhandled"] as const;
+const CANCEL_OUTCOMES = ["cancelled", "running", "finished"] as const;
+
+/** "running" means that a handler has the job, and goes on. "finished" means that the job had ended already. */
+export type CancelOutcome = (typeof CANCEL_OUTCOMES)[number];
 
 /** "unknown" stands for a state that only a newer package knows. */
 export type JobState = (typeof STATES)[number] | "unknown";
@@ -112,6 +116,12 @@ export function decodeStatus(job: wire.Job = {}, current: wire.Job[] = []): JobS
     movesForgotten: job.movesForgotten ?? false,
     current: current.map((place) => decodeStatus(place)),
   };
+}
+
+export function decodeCancel({ outcome }: wire.CancelJobResponse): CancelOutcome {
+  const name = nameOf(CANCEL_OUTCOMES, "CANCEL_OUTCOME", outcome);
+  if (name === "unknown") throw unavailable("the host's answer is unknown to this package: upgrade it", "maybe");
+  return name;
 }
 
 function decodeMessage(message: wire.BrowsedMessage): StoredMessage {

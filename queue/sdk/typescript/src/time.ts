@@ -1,4 +1,5 @@
 export const HOUR_MS = 3_600_000;
+export const MAX_LEASE_MS = 12 * HOUR_MS;
 export const YEAR_MS = 365 * 24 * HOUR_MS;
 
 /** Returns milliseconds on a monotonic clock that all threads share. */

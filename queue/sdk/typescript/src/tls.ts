@@ -13,7 +13,8 @@ export function loadTls({ caFile, certFile, keyFile, serverName }: TlsOptions): 
   const key = readPem("tls.keyFile (TIERQ_CERT_KEY)", keyFile);
   try {
     return {
-      secureContext: createSecureContext({ ca, cert, key }),
+      // As in Go and Python, the file may have an intermediate CA without its root.
+      secureContext: createSecureContext({ ca, cert, key, allowPartialTrustChain: ca !== undefined }),
       servername: serverName && !isIP(serverName) ? serverName : undefined,
       checkServerIdentity: (host, peer) => checkServerIdentity(serverName ?? host, peer),
     };

@@ -1,9 +1,9 @@
-import { amend, cancelled, expected, isTransient, refusal, type TierQError, unavailable } from "./errors.js";
+import { cancelled, expected, isTransient, refusal, unavailable } from "./errors.js";
 import type { Hosts } from "./hosts.js";
 import { Connections, type PostOptions, type Response, Silence } from "./http.js";
+import { ForeignAnswer, foreignAnswer } from "./proxy.js";
 import type { Address, Settings } from "./settings.js";
-import { within } from "./time.js";
-import { tlsFailure } from "./tls.js";
+import { now, within } from "./time.js";
 import type { Tokens } from "./token.js";
 import type { ErrorDetail } from "./wire.js";
 
@@ -27,38 +27,38 @@ interface Answer {
 export class Transport {
   readonly hosts: Hosts;
   readonly tokens: Tokens;
+  readonly connections: Connections;
   readonly #tenant: string;
-  readonly #connections: Connections;
 
-  constructor(settings: Settings, hosts: Hosts, tokens: Tokens) {
+  constructor(settings: Settings, hosts: Hosts, tokens: Tokens, connections = new Connections(settings.tls)) {
     this.hosts = hosts;
     this.tokens = tokens;
     this.#tenant = settings.tenant;
-    this.#connections = new Connections(settings.tls);
+    this.connections = connections;
   }
 
   /** Calls a method such as "GroupService/Ack", and throws a TierQError if the call fails as a whole. */
   async send<T>(method: string, request: object, options: SendOptions): Promise<T> {
+    const deadline = now() + options.limitMs;
     const token = await this.#token(options);
     if (options.signal?.aborted) throw cancelled(options.signal, "none");
     if (token === undefined) throw unavailable("the token source has not answered in time", "none");
     const addr = options.addr ?? this.hosts.current;
-    const headers = this.#headers(token, options.limitMs);
+    const limitMs = Math.max(deadline - now(), 1); // The wait for a token counts.
+    const headers = this.#headers(token, limitMs);
     try {
-      const response = await this.#connections.post(
-        addr,
-        `/tierq.v1.${method}`,
-        headers,
-        JSON.stringify(request),
-        options,
-      );
+      const response = await this.connections.post(addr, `/tierq.v1.${method}`, headers, JSON.stringify(request), {
+        ...options,
+        limitMs,
+      });
       const answer = readAnswer(addr, response, options.results);
       this.tokens.accepted = true;
       return answer as T;
     } catch (thrown) {
       const error = expected(thrown);
       if (error.status === 401) this.tokens.refused(token);
-      if (isTransient(error)) {
+      // After a final refusal by a proxy the next call tries another address, unless only the size was at fault.
+      if (isTransient(error) || (error.cause instanceof ForeignAnswer && error.status !== 413)) {
         this.hosts.failed(addr, error.status ? "refused" : error.cause instanceof Silence ? "silent" : "broken");
       }
       throw error;
@@ -91,13 +91,6 @@ function readAnswer(addr: Address, response: Response, results: number | undefin
   const transient = status === 401 || status === 429 || status >= 500;
   const guess = transient ? "retry" : answer?.code === "failed_precondition" ? "ask-again" : "permanent";
   throw refusal({ class: guess, ...detail }, status);
-}
-
-/** A proxy can answer with any status after it has passed the request on, so the outcome is unknown. */
-function foreignAnswer(addr: Address, { status, text }: Response): TierQError {
-  const advice = `${addr.label}: HTTP status ${status} without a TierQ answer: check the address, method and any proxy`;
-  const plainToTls = status === 400 ? tlsFailure(addr.label, text.slice(0, 100)) : undefined;
-  return plainToTls ?? amend(unavailable(advice, "maybe"), { status });
 }
 
 function parseObject(text: string): Answer | undefined {

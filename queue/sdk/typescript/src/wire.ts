@@ -205,6 +205,114 @@ export interface Attempt {
   group?: string;
 }
 
+export interface CancelJobRequest {
+  id: string;
+  interrupt: boolean;
+}
+
+export interface CancelJobResponse {
+  outcome?: string;
+}
+
+export interface EnsureQueueRequest {
+  name: string;
+  options: QueueOptions;
+  partitions?: number;
+  replicas?: number;
+  witnesses?: number;
+}
+
+export interface QueueOptions {
+  ordering?: string;
+  overflow?: string;
+  durability?: string;
+  mode?: string;
+  strictSequence?: boolean;
+  maxBodyBytes?: number;
+  maxBytes?: number;
+  maxMessages?: number;
+  ttlMs?: number;
+  maxDelayMs?: number;
+  dedupMs?: number;
+  retainMs?: number;
+  retainBytes?: number;
+  retainMessages?: number;
+  keepUnmatchedMs?: number;
+  keepUnmatchedBytes?: number;
+}
+
+/** The answers for a group and a schedule have the same field. */
+export interface EnsureQueueResponse {
+  warnings?: string[];
+}
+
+export interface EnsureGroupRequest {
+  queue: string;
+  name: string;
+  config: GroupConfig;
+  start?: Start;
+  replaceFilter?: boolean;
+}
+
+export interface GroupConfig {
+  leaseMs?: number;
+  maxAttempts?: number;
+  backoffBaseMs?: number;
+  backoffFactorPermille?: number;
+  backoffCapMs?: number;
+  jitterPermille?: number;
+  maxInFlight?: number;
+  maxInFlightPerConsumer?: number;
+  recordAfterMs?: number;
+  delaysMs?: number[];
+  deadLetterQueue?: string;
+  singleActiveConsumer?: boolean;
+  keyBatches?: boolean;
+  unlimitedAttempts?: boolean;
+  deadAtReceive?: boolean;
+  fair?: boolean;
+  limits?: Limits;
+  filter?: Filter;
+}
+
+export interface Limits {
+  rate?: Rate;
+  ratePerKey?: Rate;
+  maxInFlightPerKey?: number;
+}
+
+export interface Rate {
+  count: number;
+  periodMs: number;
+  burst?: number;
+}
+
+export interface Filter {
+  text: string[];
+}
+
+export interface Start {
+  at: string;
+}
+
+export interface EnsureScheduleRequest {
+  queue: string;
+  name: string;
+  spec: ScheduleSpec;
+}
+
+export interface ScheduleSpec {
+  cron?: string;
+  zone?: string;
+  missed?: string;
+  everyMs?: number;
+  priority?: number;
+  ttlMs?: number;
+  skipIfPending?: boolean;
+  body: string;
+  headers: Header[];
+}
+
 type Call<Method, Request> = { method: Method } & Omit<Request, keyof Receipts>;
 
 /** A call about receipts, without the fields that all these calls share. */

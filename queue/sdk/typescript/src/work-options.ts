@@ -9,19 +9,16 @@ import {
   checkObject,
   checkSignal,
   checkText,
+  checkTimeout,
+  groupName,
 } from "./check.js";
 import { invalid } from "./errors.js";
 import type { Handler, Handlers } from "./job.js";
+import { type KindOptions, optionsOf } from "./kind.js";
+import { type Log, type Logger, logTo } from "./logger.js";
 import { checkMiddleware, type Middleware } from "./middleware.js";
-import { HOUR_MS, YEAR_MS } from "./time.js";
-
-export type LogFields = Record<string, string | number>;
-
-/** console fits this interface. */
-export interface Logger {
-  warn(message: string, fields: LogFields): void;
-  error(message: string, fields: LogFields): void;
-}
+import type { Codec } from "./payload.js";
+import { HOUR_MS, MAX_LEASE_MS, YEAR_MS } from "./time.js";
 
 export interface WorkOptions<Jobs = Record<string, unknown>> {
   /** The consumer group, which must exist. Defaults to the group $default. */
@@ -32,7 +29,7 @@ export interface WorkOptions<Jobs = Record<string, unknown>> {
   signal?: AbortSignal;
   /** How long a handler may run before job.signal aborts: up to 12 h, or Infinity. Defaults to 1 minute. */
   timeoutMs?: number;
-  /** Replaces timeoutMs for some kinds. */
+  /** Replaces timeoutMs, and the limit of defineHandler, for some kinds. */
   timeoutMsByKind?: { readonly [Kind in keyof Jobs]?: number };
   /** How long running jobs may go on after a stop. Defaults to 25 s. */
   drainMs?: number;
@@ -46,7 +43,7 @@ export interface WorkOptions<Jobs = Record<string, unknown>> {
   maxStuck?: number;
   /** The name in `tierq group consumers`. Defaults to the machine's name, the process id and a random part. */
   consumer?: string;
-  /** Gets failed jobs and trouble with the fleet. Defaults to lines on stderr. */
+  /** Gets failed jobs and trouble with the fleet. Defaults to the client's logger. */
   logger?: Logger;
   /** Wraps each job that has a handler. The first is the outermost. */
   middleware?: readonly Middleware[];
@@ -64,9 +61,8 @@ export interface Subscription {
   leaseMs?: number;
 }
 
-export interface Route {
+export interface Route extends KindOptions {
   handler: Handler;
-  attempts?: number;
   timeoutMs: number;
 }
 
@@ -78,10 +74,10 @@ export interface WorkConfig {
   unknownKindTimeoutMs: number;
   maxStuck: number;
   signal?: AbortSignal;
-  log(level: keyof Logger, message: string, fields: LogFields): void;
+  codec: Codec;
+  log: Log;
 }
 
-const MAX_LEASE_MS = 12 * HOUR_MS;
 const FIELDS = [
   "group",
   "concurrency",
@@ -98,7 +94,13 @@ const FIELDS = [
   "middleware",
 ] as const;
 
-export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>, handlers: Handlers<Jobs>): WorkConfig {
+export function readWorkOptions<Jobs>(
+  queue: string,
+  options: WorkOptions<Jobs>,
+  handlers: Handlers<Jobs>,
+  codec: Codec,
+  defaultLogger: Logger | undefined,
+): WorkConfig {
   checkFields("options", options, FIELDS);
   const { group = "$default", concurrency = 1, drainMs = 25_000, leaseMs, unknownKindDelayMs = 5000 } = options;
   const worker = `${hostname().slice(0, 60)}-${process.pid}`;
@@ -106,7 +108,7 @@ export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>,
   return {
     subscription: {
       queue: checkName("queue", queue),
-      group: group === "" || group === "$default" ? "" : checkName("group", group),
+      group: groupName(group),
       consumer: checkText("consumer", consumer, 80),
       worker,
       concurrency: checkInteger("concurrency", concurrency, 1, 10_000),
@@ -119,7 +121,8 @@ export function readWorkOptions<Jobs>(queue: string, options: WorkOptions<Jobs>,
     unknownKindTimeoutMs: checkNumber("unknownKindTimeoutMs", options.unknownKindTimeoutMs ?? 24 * HOUR_MS, 1, YEAR_MS),
     maxStuck: checkInteger("maxStuck", options.maxStuck ?? Math.max(10, 2 * concurrency), 1, 1_000_000),
     signal: checkSignal(options.signal),
-    log: logTo(options.logger ?? { warn: printLine, error: printLine }, { queue, group }),
+    codec,
+    log: logTo(options.logger ?? defaultLogger, { queue, group }),
   };
 }
 
@@ -132,31 +135,10 @@ function routesOf({ timeoutMs = 60_000, timeoutMsByKind = {} }: WorkOptions, han
   for (const [kind, handler] of Object.entries(handlers)) {
     checkKind("handlers: a kind", kind);
     if (typeof handler !== "function") throw invalid(`handlers.${kind}: pass a function`);
-    const limit = checkTimeout(`timeoutMsByKind.${kind}`, timeouts.get(kind) ?? timeoutMs);
-    routes.set(kind, { handler: handler.bind(handlers), timeoutMs: limit });
+    const options = optionsOf(handler);
+    const limit = checkTimeout(`timeoutMsByKind.${kind}`, timeouts.get(kind) ?? options.timeoutMs ?? timeoutMs);
+    routes.set(kind, { ...options, handler: handler.bind(handlers), timeoutMs: limit });
   }
   if (routes.size === 0) throw invalid("handlers: add a function for each kind, such as { welcome(job) {} }");
   return routes;
-}
-
-function checkTimeout(field: string, ms: number): number {
-  return ms === Infinity ? ms : checkNumber(field, ms, 1, MAX_LEASE_MS);
-}
-
-function logTo(logger: Logger, common: LogFields): WorkConfig["log"] {
-  if (typeof logger.warn !== "function" || typeof logger.error !== "function") {
-    throw invalid("logger: pass an object with the methods warn and error");
-  }
-  return (level, message, fields) => {
-    const entry = [`tierq: ${message}`, { ...common, ...fields }] as const;
-    try {
-      logger[level](...entry);
-    } catch {
-      printLine(...entry); // A broken logger must not keep a job from being settled.
-    }
-  };
-}
-
-function printLine(message: string, fields: LogFields): void {
-  console.error("%s %s", message, JSON.stringify(fields).replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, "\ufffd"));
 }

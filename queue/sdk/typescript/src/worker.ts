@@ -1,16 +1,27 @@
-import { Worker as Thread } from "node:worker_threads";
-import { describe, TierQError } from "./errors.js";
-import { type FromThread, Slots, type ThreadData, type ToThread } from "./link.js";
+import { MessageChannel } from "node:worker_threads";
+import type { DeclareLimits } from "./declarations.js";
+import { describe, expected, TierQError } from "./errors.js";
+import { detailOf } from "./failure.js";
+import { joinThread } from "./lease-thread.js";
+import { type FromThread, Slots, type ToThread, WARNING_GAP_MS } from "./link.js";
 import { locate } from "./partitions.js";
 import { Runner } from "./runner.js";
 import type { Settings } from "./settings.js";
-import { threadSource } from "./thread-source.js";
-import { onAbort } from "./time.js";
+import { now, onAbort } from "./time.js";
 import { parseToken, type TokenSource } from "./token.js";
 import type { Transport } from "./transport.js";
 import type { WorkConfig } from "./work-options.js";
 
 const LOCATE_LIMIT_MS = 6000;
+
+/** What a worker needs of its client. */
+interface Client {
+  settings: Settings;
+  transport: Transport;
+  tokenSource: TokenSource | undefined;
+  /** Resolves when the worker may receive jobs. */
+  prepare(limits: DeclareLimits): Promise<void>;
+}
 
 /** A worker that runs in the background. */
 export interface WorkerHandle {
@@ -31,24 +42,22 @@ export interface WorkerHandle {
 export class Worker implements WorkerHandle {
   readonly ended: Promise<void>;
   readonly #config: WorkConfig;
-  readonly #transport: Transport;
-  readonly #tokenSource: TokenSource | undefined;
-  readonly #thread: Thread;
+  readonly #client: Client;
+  /** Its messages arrive in the async context in which it was made, which is that of the worker's caller. */
+  readonly #channel = new MessageChannel();
+  readonly #slots: SharedArrayBuffer;
   readonly #runner: Runner;
+  readonly #stopping = new AbortController();
   #drained: Promise<void> | undefined;
   #failure: TierQError | undefined;
   #keyOrder: boolean | undefined;
   #over = false;
 
-  constructor(config: WorkConfig, settings: Settings, transport: Transport, tokenSource?: TokenSource) {
-    const { subscription } = config;
-    const slots = Slots.allocate(subscription.concurrency);
-    const hosts = transport.hosts.memory;
+  constructor(config: WorkConfig, client: Client) {
     this.#config = config;
-    this.#transport = transport;
-    this.#tokenSource = tokenSource;
-    this.#thread = startThread({ settings, subscription, slots, hosts, hasTokenFunction: tokenSource !== undefined });
-    this.#runner = new Runner(config, new Slots(slots), {
+    this.#client = client;
+    this.#slots = Slots.allocate(config.subscription.concurrency);
+    this.#runner = new Runner(config, new Slots(this.#slots), {
       done: (slot, settle, unlessStopped) => this.#post({ type: "done", slot, settle, unlessStopped }),
       succeeded: (message) => this.#post({ type: "succeeded", message }),
       fail: (error) => this.#stop(error),
@@ -75,11 +84,46 @@ export class Worker implements WorkerHandle {
   async #run(): Promise<void> {
     const forget = onAbort(this.#config.signal, () => this.#stop());
     if (this.#config.signal?.aborted) this.#stop();
+    if (await this.#prepare()) await this.#serve();
+    this.#channel.port1.close();
+    forget();
+    this.#over = true;
+    if (this.#failure) throw this.#failure;
+  }
+
+  /** Returns false if the worker has been stopped meanwhile, or has failed. */
+  async #prepare(): Promise<boolean> {
+    const { log } = this.#config;
+    const { signal } = this.#stopping;
+    let quietUntil = 0;
+    const onRetry = (error: TierQError) => {
+      if (now() < quietUntil) return;
+      quietUntil = now() + WARNING_GAP_MS;
+      log("warn", "cannot apply the declarations, and keeps trying", { error: error.message });
+    };
+    try {
+      await this.#client.prepare({ deadline: Infinity, signal, log, onRetry });
+    } catch (error) {
+      if (!signal.aborted) this.#stop(expected(error));
+    }
+    return !signal.aborted;
+  }
+
+  /** Runs jobs until the thread has stopped serving this worker, and each job has been reported. */
+  async #serve(): Promise<void> {
+    const { settings, transport, tokenSource } = this.#client;
+    const { port1, port2: port } = this.#channel;
+    const { subscription } = this.#config;
+    const memory = { slots: this.#slots, hosts: transport.hosts.memory };
+    let leave = async () => {};
     try {
       await new Promise<void>((resolve, reject) => {
-        this.#thread.on("message", (event: FromThread) => (event.type === "stopped" ? resolve() : this.#handle(event)));
-        this.#thread.on("error", reject).on("messageerror", reject);
-        this.#thread.on("exit", (status) => reject(new Error(`it has exited with status ${status}`)));
+        port1.on("messageerror", reject).on("message", (event: FromThread) => {
+          if (event.type === "stopped") resolve();
+          else if (event.type === "crashed") reject(new Error(event.reason));
+          else this.#handle(event);
+        });
+        leave = joinThread({ port, settings, subscription, hasTokenFunction: !!tokenSource, ...memory }, reject);
       });
     } catch (error) {
       const failure = threadFailed(error);
@@ -87,10 +131,7 @@ export class Worker implements WorkerHandle {
       this.#runner.cancelAll(failure);
     }
     await this.#drained;
-    await this.#thread.terminate();
-    forget();
-    this.#over = true;
-    if (this.#failure) throw this.#failure;
+    await leave();
   }
 
   #handle(event: FromThread): void {
@@ -129,15 +170,16 @@ export class Worker implements WorkerHandle {
   #stop(failure?: TierQError): void {
     if (failure && !this.#failure) {
       this.#failure = failure;
-      this.#config.log("error", "the worker stops", { error: failure.message });
+      this.#config.log("error", "the worker stops", { error: failure.message, stack: detailOf(failure) }, failure);
     }
+    this.#stopping.abort();
     this.#post({ type: "stop" });
     this.#drained ??= this.#runner.drain(!failure).then(() => this.#post({ type: "drained" }));
   }
 
   async #sendToken(): Promise<void> {
     try {
-      this.#post({ type: "token", token: parseToken("token", (await this.#tokenSource?.()) ?? "") });
+      this.#post({ type: "token", token: parseToken("token", (await this.#client.tokenSource?.()) ?? "") });
     } catch (error) {
       this.#post({ type: "tokenFailed", reason: describe(error) });
     }
@@ -146,7 +188,9 @@ export class Worker implements WorkerHandle {
   /** Asks the fleet once. Without an answer the result is true, which is the safe side. */
   async #hasKeyOrder(): Promise<boolean> {
     try {
-      this.#keyOrder ??= (await locate(this.#transport, this.#config.subscription.queue, LOCATE_LIMIT_MS)).keyOrder;
+      this.#keyOrder ??= (
+        await locate(this.#client.transport, this.#config.subscription.queue, LOCATE_LIMIT_MS)
+      ).keyOrder;
       return this.#keyOrder;
     } catch {
       return true;
@@ -154,17 +198,7 @@ export class Worker implements WorkerHandle {
   }
 
   #post(message: ToThread): void {
-    this.#thread.postMessage(message);
-  }
-}
-
-function startThread(workerData: ThreadData): Thread {
-  // The application's loaders, preloaded modules and --input-type must not apply to the thread.
-  const env = { ...process.env, NODE_OPTIONS: "" };
-  try {
-    return new Thread(threadSource, { eval: true, execArgv: [], env, workerData, name: "tierq leases" });
-  } catch (error) {
-    throw threadFailed(error);
+    this.#channel.port1.postMessage(message);
   }
 }
 

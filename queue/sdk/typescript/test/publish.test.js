@@ -86,14 +86,11 @@ test("a batch with key order can span partitions, be repeated, and have an inval
 
 test("an answer that is lost, or is not a host's, leads to another host and to one copy", async () => {
   const q = await createQueue(tq, { partitions: 4 });
-  const elsewhere = await startProxy(host.addr);
-  const redirect = { status: 307, headers: { Location: `http://${elsewhere.addr}/Publish` } };
-  for (const answer of [null, { status: 400, body: "no" }, { body: {} }, redirect]) {
+  for (const answer of [null, { status: 502, body: "no" }, { body: {} }, { status: 504 }]) {
     const proxy = await startProxy(host.addr, ({ pass }) => pass().then(() => answer));
     assert.equal((await new TierQ({ addrs: [proxy.addr, host.addr] }).enqueue(q.name, "k", 1)).duplicate, false);
   }
   assert.equal(await q.count("unfinished"), 4);
-  assert.deepEqual(elsewhere.bodies("Publish"), []);
 });
 
 test("only the refused items are repeated, also for an older host that sends no class", async () => {

@@ -3,14 +3,16 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
-const proto = ["tierq", "job"].map((name) => read(`../../../api/tierq/v1/${name}.proto`)).join("");
+const proto = ["tierq", "job", "declare", "schedule"]
+  .map((name) => read(`../../../api/tierq/v1/${name}.proto`))
+  .join("");
 const source = read("../src/wire.ts");
 
 function protoFields(name) {
   if (name === "Receipts") return protoFields("AckRequest");
   const [, body] = new RegExp(`^message ${name} {(.*?)^}`, "ms").exec(proto);
   const fields = [...body.matchAll(/^ +(repeated )?(?:optional )?(\w+) (\w+) = \d+/gm)];
-  const sent = /Request$|^OutMessage$/.test(name);
+  const sent = /Request$|^(OutMessage|QueueOptions|GroupConfig|Rate|ScheduleSpec)$/.test(name);
   const types = { bytes: "string", bool: "boolean", uint32: "number", uint64: sent ? "number" : "string" };
   const jsonType = (type) => types[type] ?? (proto.includes(`enum ${type} {`) ? "string" : type);
   const camel = (field) => field.replace(/_(.)/g, (_, letter) => letter.toUpperCase());

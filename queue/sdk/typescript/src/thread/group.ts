@@ -1,11 +1,11 @@
 import { expected, isTransient, refusal, TierQError } from "../errors.js";
-import type { FromThread } from "../link.js";
+import { type FromThread, WARNING_GAP_MS } from "../link.js";
+import type { LogFields } from "../logger.js";
 import { now } from "../time.js";
 import type { Transport } from "../transport.js";
 import type { Receipts, ReleaseRequest, Settle, SettleResponse, SettleResult } from "../wire.js";
-import type { LogFields, Subscription } from "../work-options.js";
+import type { Subscription } from "../work-options.js";
 
-const WARNING_GAP_MS = 10_000;
 const LEAVE_LIMIT_MS = 1000;
 
 /** Reports whether a settle or an extend should be tried again. SKIPPED means that another one is under way. */
@@ -19,14 +19,22 @@ export class Group {
   readonly subscription: Subscription;
   readonly transport: Transport;
   readonly post: (message: FromThread) => void;
+  /** Aborts when the worker has ended. Every call then fails at once. */
+  readonly closed: AbortSignal;
   /** The lease of the latest delivery, which follows changes of the group's options. */
   leaseMs = 30_000;
   readonly #quietUntil = new Map<string, number>();
 
-  constructor(subscription: Subscription, transport: Transport, post: (message: FromThread) => void) {
+  constructor(
+    subscription: Subscription,
+    transport: Transport,
+    post: (message: FromThread) => void,
+    closed: AbortSignal,
+  ) {
     this.subscription = subscription;
     this.transport = transport;
     this.post = post;
+    this.closed = closed;
   }
 
   /** Makes one try, short enough to leave time for another host within the lease. Each receipt gets a result. */
@@ -35,7 +43,7 @@ export class Group {
     const signed = "reason" in fields ? { ...fields, worker } : fields;
     const request: Receipts = { queue, group, receipts, forward: true, acrossHomes: true, ...signed };
     const limitMs = Math.min(Math.max(this.leaseMs / 5, 1000), 5000);
-    const options = { addr: this.transport.hosts.current, limitMs, results: receipts.length };
+    const options = { addr: this.transport.hosts.current, limitMs, signal: this.closed, results: receipts.length };
     try {
       const answer = await this.transport.send<SettleResponse>(`GroupService/${method}`, request, options);
       const warning = answer.results.find((result) => result.warning)?.warning;
@@ -54,7 +62,8 @@ export class Group {
   async leave(): Promise<void> {
     const { queue, group, consumer } = this.subscription;
     const request: Partial<ReleaseRequest> = { queue, group, leaving: consumer, forward: true };
-    const send = () => this.transport.send("GroupService/Release", request, { limitMs: LEAVE_LIMIT_MS });
+    const send = () =>
+      this.transport.send("GroupService/Release", request, { limitMs: LEAVE_LIMIT_MS, signal: this.closed });
     await send().catch(send).catch(expected);
   }
 

@@ -98,16 +98,17 @@ export class Receiver {
 
   /** Gives up on a silent host, but leaves the request open. A late answer's leases may be over, so they go back. */
   #receive(): Promise<ReceiveResponse> {
-    const { transport } = this.#group;
+    const { transport, closed: signal } = this.#group;
     const addr = transport.hosts.current;
     return new Promise((resolve, reject) => {
       let late = false;
       const timer = setTimeout(() => {
         late = true;
         transport.hosts.failed(addr, "silent");
+        transport.connections.closeIdle(addr);
         reject(unavailable(`${addr.label}: no answer within ${SILENT_AFTER_MS} ms`, "maybe"));
       }, SILENT_AFTER_MS);
-      const options = { addr, limitMs: RECEIVE_LIMIT_MS, onData: () => late || timer.refresh() };
+      const options = { addr, limitMs: RECEIVE_LIMIT_MS, signal, onData: () => late || timer.refresh() };
       transport
         .send<ReceiveResponse>("GroupService/Receive", this.#request(), options)
         .then((answer) => (late ? this.#giveBack(answer.messages ?? []) : resolve(answer)), reject)
