@@ -1,7 +1,7 @@
 // The entry point tierq/fastify.
 import type { FastifyPluginAsync } from "fastify";
 import type { TierQ } from "../client.js";
-import { invalid } from "../errors.js";
+import { invalid, isTransient, TierQError } from "../errors.js";
 import type { Handlers } from "../job.js";
 import type { WorkOptions } from "../work-options.js";
 import type { WorkerHandle } from "../worker.js";
@@ -25,8 +25,9 @@ export function workerPlugin<Jobs extends object>(
     throw invalid("workerPlugin: pass a client first, as in app.register(workerPlugin(tq, queue, options, handlers))");
   }
   return async function tierq(app) {
-    const start = (changes?: WorkOptions<Jobs>) =>
-      tq.startWorker(queue, { ...options, logger: options?.logger ?? app.log, ...changes }, handlers);
+    // Fastify's default logger has no level and drops every line, so a worker would fail without a word.
+    const logger = options?.logger ?? (app.log.level === undefined ? undefined : app.log);
+    const start = (changes?: WorkOptions<Jobs>) => tq.startWorker(queue, { ...options, logger, ...changes }, handlers);
     let worker = start({ signal: AbortSignal.abort() }); // This only checks the options.
     // The hook onListen would only log an error of the start, and misses a call of app.server.listen.
     app.server.once("listening", () => {
@@ -52,4 +53,14 @@ export function checkWorkers(app: { readonly server: object }): void {
   const { state, error } = down.worker;
   const message = `the worker of the queue ${down.queue} has ended: ${error?.code ?? state}`;
   throw Object.assign(new Error(message, { cause: error }), { statusCode: 503 });
+}
+
+/**
+ * Turns the error of a call in a route into the status 503, or 500 if a retry cannot help. Fastify would otherwise send
+ * the host's status, such as 401 or 404, and a message with the host's address to the route's caller.
+ */
+export function throwServerError(cause: unknown): never {
+  if (!(cause instanceof TierQError)) throw cause;
+  const error = new Error(`a call to the queue has failed: ${cause.code}`, { cause });
+  throw Object.assign(error, { statusCode: isTransient(cause) ? 503 : 500 });
 }

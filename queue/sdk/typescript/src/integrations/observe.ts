@@ -3,9 +3,6 @@ import { STUCK_AFTER_MS } from "../link.js";
 import { onAbort } from "../time.js";
 import { type JobOutcome, outcomeOf } from "../verdict.js";
 
-/** The jobs that have a span of their own. */
-export const tracedJobs = new WeakSet<Job>();
-
 /**
  * Calls next and passes its result on. It calls onEnd once, in the caller's context, when the worker settles the job.
  * The worker does not wait for a stuck handler, which may never return, so the error is then the signal's reason.

@@ -16,7 +16,7 @@ import { invalid, TierQError } from "../errors.js";
 import { detailOf, headline, read, reasonOf } from "../failure.js";
 import type { Job } from "../job.js";
 import type { Enqueue, EnqueueMiddleware, Middleware } from "../middleware.js";
-import { observe, tracedJobs } from "./observe.js";
+import { observe } from "./observe.js";
 import { headersOf, spanOf } from "./traceparent.js";
 
 export interface TraceOptions {
@@ -60,7 +60,6 @@ export function traceJobs(options: TraceJobsOptions = {}): Middleware {
     const links = enqueue ? [{ context: enqueue }] : [];
     const spanOptions = { kind: SpanKind.CONSUMER, attributes: jobAttributes(job), links, root: linkOnly };
     const span = tracer().startSpan(`process ${job.queue}`, spanOptions, parent);
-    tracedJobs.add(job);
     return context.with(trace.setSpan(parent, span), () =>
       observe(job, next, (outcome, error) => {
         if (outcome === "nack" || outcome === "reject") markFailed(span, error);

@@ -2,7 +2,6 @@
 import { Counter, Gauge, Histogram, type Registry, type RegistryContentType, register } from "prom-client";
 import { checkFields } from "../check.js";
 import { invalid } from "../errors.js";
-import type { Job } from "../job.js";
 import type { Middleware } from "../middleware.js";
 import type { JobOutcome } from "../verdict.js";
 import { observe } from "./observe.js";
@@ -35,7 +34,8 @@ export function measureJobs(options: MeasureOptions = {}): Middleware {
       for (const outcome of OUTCOMES) handled.inc({ ...labels, outcome }, 0);
       begun.add(series);
     }
-    if (isFirstAttempt(job)) waited.observe(labels, Math.max(Date.now() - job.publishedAt.getTime(), 0) / 1000);
+    // The time before a retry says nothing of the backlog.
+    if (job.attempt <= 1) waited.observe(labels, Math.max(Date.now() - job.publishedAt.getTime(), 0) / 1000);
     running.inc(labels);
     const stopTimer = duration.startTimer(labels);
     return observe(job, next, (outcome) => {
@@ -46,11 +46,6 @@ export function measureJobs(options: MeasureOptions = {}): Middleware {
   };
   measure.onRefusedSettle = ({ queue, group, code }) => refused.inc({ queue, group, code });
   return measure;
-}
-
-/** The time before a retry or a redrive says nothing of the backlog. */
-function isFirstAttempt(job: Job): boolean {
-  return job.attempt <= 1 && job.lastFailure === "";
 }
 
 function metricsIn(registry: Registry<RegistryContentType>) {

@@ -4,12 +4,11 @@ import { invalid } from "../errors.js";
 import type { Job } from "../job.js";
 import type { Middleware } from "../middleware.js";
 import type { JobOutcome } from "../verdict.js";
-import { observe, tracedJobs } from "./observe.js";
+import { observe } from "./observe.js";
 
 /** The exports of @sentry/node, or of a package that builds on it, such as @sentry/nestjs. */
 export interface SentrySdk {
   withIsolationScope<T>(callback: (scope: SentryScope) => T): T;
-  startNewTrace<T>(callback: () => T): T;
   captureException(error: unknown, hint: { mechanism: { type: string; handled: boolean } }): unknown;
 }
 
@@ -25,19 +24,15 @@ export interface SentryScope {
  * letter. If the job has no known limit of attempts, each failure is an event. Events have no payload and no key.
  */
 export function reportFailures(sentry: SentrySdk): Middleware {
-  const functions = [sentry?.withIsolationScope, sentry?.startNewTrace, sentry?.captureException];
-  if (!functions.every((value) => typeof value === "function")) {
+  if (typeof sentry?.withIsolationScope !== "function" || typeof sentry.captureException !== "function") {
     throw invalid('reportFailures: pass the SDK, from import * as Sentry from "@sentry/node"');
   }
   return (job, next) =>
     sentry.withIsolationScope((scope) => {
       describeJob(scope, job);
-      const run = () =>
-        observe(job, next, (outcome, error) => {
-          if (isEvent(job, outcome)) sentry.captureException(error, { mechanism: { type: "tierq", handled: false } });
-        });
-      // A job must leave the trace in which the worker has started, but not the one that traceJobs has given it.
-      return tracedJobs.has(job) ? run() : sentry.startNewTrace(run);
+      return observe(job, next, (outcome, error) => {
+        if (isEvent(job, outcome)) sentry.captureException(error, { mechanism: { type: "tierq", handled: false } });
+      });
     });
 }
 
