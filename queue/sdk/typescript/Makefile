@@ -1,5 +1,6 @@
-# The package runs on Node 20. `make test` also runs a .ts example, which needs Node 22.18 or later.
+# The package runs on Node 20. `make test` also runs the examples, which need Node 22.18 or later, and Postgres.
 EXAMPLES := ../../../docs/examples/typescript
+APPS := $(abspath ../../../docs/examples/apps)
 BIN := $(CURDIR)/node_modules/.bin
 INSTALLED := node_modules/.package-lock.json
 # The frameworks are in a project of their own, so that a build does not have to install them.
@@ -33,6 +34,11 @@ check: link-examples frameworks
 	$(BIN)/tsc --noEmit
 	$(BIN)/tsc -p test
 	cd $(EXAMPLES) && $(BIN)/biome ci --error-on-warnings . && $(BIN)/tsc --typeRoots $(CURDIR)/node_modules/@types
+	copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && ln -s $(CURDIR)/$(FRAMEWORKS)/node_modules "$$copy" && \
+	for app in fastify nestjs; do \
+		mkdir "$$copy/$$app" && cp $(APPS)/$$app/*.ts $(APPS)/$$app/*.json "$$copy/$$app" && \
+		(cd $(APPS)/$$app && $(BIN)/biome ci --error-on-warnings .) && $(BIN)/tsc --noEmit -p "$$copy/$$app" || exit 1; \
+	done
 
 test: link-examples frameworks
 	$(if $(TIERQ_BIN),,$(error set TIERQ_BIN to the path of the tierq program))
