@@ -1,5 +1,6 @@
-// A job runs in the async context of its worker's caller, so values in an AsyncLocalStorage stay readable. OpenTelemetry
-// and Sentry keep state there that jobs must not share. Both register in globalThis, so nothing has to be imported.
+// A job runs in the async context of its worker's caller, so values in an AsyncLocalStorage stay readable.
+// OpenTelemetry and Sentry keep state there that jobs must not share. Both register in globalThis, so neither has to be
+// imported.
 import { randomBytes } from "node:crypto";
 
 interface OtelContext {

@@ -120,6 +120,8 @@ function exchange(request: http.ClientRequest, body: string, onData?: () => void
       });
       response.on("end", () => {
         const text = Buffer.concat(chunks).toString();
+        // A proxy can refuse a large request before it has read the body, and may never read the rest.
+        if (response.statusCode !== 200 && !request.writableFinished) request.destroy();
         resolve({ status: response.statusCode ?? 0, text, retryAfter: response.headers["retry-after"] });
       });
     });

@@ -39,12 +39,12 @@ export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
 export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Json<Jobs[Kind]>> | Declared<Jobs[Kind]> };
 
 /**
- * A handler that declares the type that was enqueued, as a decoder can restore it. The compiler infers no parameter
- * from these two signatures, so a handler without a declared type gets the JSON form.
+ * A handler that declares the type that was enqueued, as a decoder can restore it. The second signature keeps the
+ * compiler from inferring anything from this type, so a handler without a declared type gets the JSON form.
  */
 interface Declared<Payload> {
   (job: Job<Payload>): unknown;
-  <_>(job: Job<Payload>): unknown;
+  <_>(job: never): unknown;
 }
 
 /** Makes a job with which a test can call a handler. The payload passes through JSON, as a real payload does. */

@@ -75,14 +75,15 @@ export class Codec {
     }
   }
 
-  /** Reports whether decode may have rounded an integer of this body, as Python and Go can send. */
-  rounds(body: string): boolean {
+  /** Reports whether decode may have rounded an integer of this payload, as Python and Go can send. */
+  rounds(body: string, payload: unknown): boolean {
     if (this.#decoder || !/(?:^|[:,[\s])-?\d{16}/.test(body)) return false;
-    let found = false;
-    JSON.parse(body, (_, value) => {
-      found ||= Number.isInteger(value) && !Number.isSafeInteger(value);
-    });
-    return found;
+    const values = [payload];
+    for (const value of values) {
+      if (Number.isInteger(value) && !Number.isSafeInteger(value)) return true;
+      if (typeof value === "object" && value !== null) for (const member of Object.values(value)) values.push(member);
+    }
+    return false;
   }
 }
 

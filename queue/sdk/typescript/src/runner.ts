@@ -143,13 +143,11 @@ export class Runner {
 
   #handle({ handler, attempts = Infinity }: Route, job: Job): unknown {
     if (job.attempt > attempts) {
-      throw new Reject(
-        `the kind's limit of ${attempts} attempts is used up: ${job.lastFailure || "no reason is known"}`,
-      );
+      throw new Reject(`the kind's attempts (${attempts}) are used up: ${job.lastFailure || "no reason is known"}`);
     }
     const { codec, log } = this.#config;
     const payload = codec.decode(job.body);
-    if (!this.#rounding.has(job.kind) && codec.rounds(job.body)) {
+    if (!this.#rounding.has(job.kind) && codec.rounds(job.body, payload)) {
       this.#rounding.add(job.kind);
       log(
         "warn",
