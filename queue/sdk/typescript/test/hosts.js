@@ -115,7 +115,7 @@ export async function startProxy(target, intercept = ({ pass }) => pass()) {
     const call = { method: request.url.split("/").pop(), body };
     const pass = (changed = body) => forward(`http://${target}${request.url}`, changed).catch(() => null);
     calls.push(call);
-    const answer = body && (await intercept({ ...call, pass }));
+    const answer = body && (await intercept({ ...call, pass, socket: request.socket }));
     if (answer) response.writeHead(answer.status ?? 200, answer.headers).end(JSON.stringify(answer.body));
     else response.destroy();
   });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { Hold, TierQ } from "tierq";
+import { defineHandler, Hold, TierQ } from "tierq";
 import { Hosts } from "../dist/hosts.js";
 import { readSettings } from "../dist/settings.js";
 import { startProxy, tempFile } from "./hosts.js";
@@ -73,6 +73,23 @@ test("bad input names its field, shows no secret, and sends nothing", async () =
     [/timeoutMs/, work({ timeoutMs: 2 ** 31 })],
     [/timeoutMsByKind/, work({ timeoutMsByKind: { typo: 1 } })],
     [/handlers/, work({}, {})],
+    [/middleware: /, work({ middleware: () => {} })],
+    [/use: /, () => tq.use({})],
+    [/decoder: /, () => new TierQ({ decoder: JSON })],
+    [/logger: /, () => new TierQ({ logger: "stderr" })],
+    [/attempts: /, () => defineHandler({ attempts: 0 }, () => {})],
+    [/backoffMs: /, () => defineHandler({ backoffMs: [] }, () => {})],
+    [/backoffMs\[1\]: /, () => defineHandler({ backoffMs: [1, -1] }, () => {})],
+    [/validator: /, () => defineHandler({ validator: {} }, () => {})],
+    [/"ordered" is unknown.*keyOrder/, () => tq.ensureQueue("q", { ordered: true, lazy: true })],
+    [/keyOrder: /, () => tq.ensureQueue("q", { keyOrder: "false" })],
+    [/witnesses: /, () => tq.ensureQueue("q", { witnesses: 1 })],
+    [/maxAttempts: /, () => tq.ensureGroup("q", "g", { maxAttempts: 0 })],
+    [/rate.periodMs: /, () => tq.ensureGroup("q", "g", { rate: { count: 1 } })],
+    [/filter: /, () => tq.ensureGroup("q", "g", { filter: "kind=a" })],
+    [/cron and everyMs/, () => tq.ensureSchedule("q", "s", { kind: "k", payload: 1 })],
+    [/payload: .*Set/, () => tq.ensureSchedule("q", "s", { cron: "@daily", kind: "k", payload: new Set() })],
+    [/interrupt: /, () => tq.cancelJob("q/0/1", { interrupt: "no" })],
     [/seconds/, () => new Hold(Number.NaN)],
     [/scope/, () => new Hold(1, "queue")],
   ];

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { TierQ } from "tierq";
@@ -90,6 +92,40 @@ describe("with mutual TLS and tokens", { concurrency: true }, () => {
     ];
     for (const [message, options] of cases)
       await assert.rejects(client(options).enqueue("q", "k", 1), { code: "TLS_FAILED", message });
+  });
+
+  test("the CA file may have an intermediate CA without its root", async (t) => {
+    const cwd = tempDir();
+    const issue = (name, ...args) => {
+      const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-keyout", `${name}.key`];
+      execFileSync("openssl", ["req", "-x509", ...key, "-subj", `/CN=${name}`, "-out", `${name}.pem`, ...args], {
+        cwd,
+        stdio: "pipe",
+      });
+    };
+    const by = (ca) => ["-CA", `${ca}.pem`, "-CAkey", `${ca}.key`];
+    issue("root");
+    issue("intermediate", ...by("root"));
+    issue("server", ...by("intermediate"), "-addext", "subjectAltName=IP:127.0.0.1");
+    const read = (name) => readFileSync(join(cwd, name));
+    const server = createServer({ key: read("server.key"), cert: read("server.pem") }, (_, response) =>
+      response.end("{}"),
+    );
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close());
+    const call = (caFile) =>
+      new TierQ({ addrs: `127.0.0.1:${server.address().port}`, tls: { caFile } }).call("QueueService", "ListQueues");
+    assert.deepEqual(await call(join(cwd, "intermediate.pem")), {});
+    await assert.rejects(call(files.ca), { code: "TLS_FAILED" });
+  });
+
+  test("a declaration that changes nothing needs no admin, and stays in its tenant", async () => {
+    await acme.ensureQueue("declared", { ttlMs: 60_000 });
+    const tq = client({ token: (await createToken()).token });
+    await tq.ensureQueue("declared", { ttlMs: 60_000 });
+    await assert.rejects(tq.ensureQueue("declared", { ttlMs: 70_000 }), { code: "NOT_PERMITTED" });
+    const { id } = await tq.enqueue("declared", "k", 1);
+    await assert.rejects(operator.cancelJob(id), { code: "UNKNOWN_QUEUE" });
   });
 
   test("a replaced certificate file is read again", async () => {
