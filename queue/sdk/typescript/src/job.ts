@@ -36,7 +36,11 @@ export interface Job<Payload = unknown> {
 export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
 
 /** A handler for each kind that a worker runs. A payload has its JSON form, unless the handler declares its type. */
-export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Json<Jobs[Kind]>> | Declared<Jobs[Kind]> };
+export type Handlers<Jobs> = { readonly [Kind in keyof Jobs]?: Handler<Received<Jobs[Kind]>> | Declared<Jobs[Kind]> };
+
+/** This is Json<T>. If T is a type parameter, the compiler infers no box, and so takes the result for a T. */
+type Received<T> = Boxed<T> extends infer Box ? (Box extends { json: infer Form } ? Form : T) : never;
+type Boxed<T> = T extends unknown ? { json: Json<T> } : never;
 
 /**
  * A handler that declares the type that was enqueued, as a decoder can restore it. The second signature keeps the

@@ -86,3 +86,8 @@ await runJob(tq, {}, { kind: "welcome", payload: { width: 1 } });
 const note = (_message: string, _fields: Record<string, string | number>) => {};
 ({ warn: note, error: (_message, { err }) => err instanceof Error }) satisfies Logger;
 new TierQ({ encoder: JSON.stringify, decoder: JSON.parse });
+
+// Generic code cannot know the JSON form, and keeps the enqueued type.
+export function serve<T extends { id: string }>(client: TierQ<{ k: T }>, run: (payload: T, id: string) => void) {
+  return client.work("q", {}, { k: (job) => run(job.payload, job.payload.id) });
+}
