@@ -7,16 +7,25 @@ import { API, type Signature, SymbolFlags, type Symbol as TsSymbol, type Type, T
 
 const require = createRequire(import.meta.url);
 const root = dirname(require.resolve("tierq/package.json"));
-const entry = `${root}/${require("tierq/package.json").types}`;
+const { types, typesVersions } = require("tierq/package.json");
+// The names of a further entry point get a prefix, as in fastify/checkWorkers.
+const entries = new Map([["", `${root}/${types}`]]);
+for (const [name, [file]] of Object.entries<string[]>(typesVersions?.["*"] ?? {})) {
+  entries.set(`${name}/`, `${root}/${file}`);
+}
 
 const api = new API();
-const program = api.createProgram([entry], { strict: true, types: ["node"] });
+const program = api.createProgram([...entries.values()], { strict: true, types: ["node"] });
 const { checker } = program.getProject();
-const index = checker.getSymbolOfSourceFile(entry);
-if (!index) throw new Error(`${entry} is no module: build the package`);
-const exported = new Map(
-  checker.getExportsOfModule(index).map((alias) => [checker.getAliasedSymbol(alias), alias.name]),
-);
+const exported = new Map<TsSymbol, string>();
+for (const [prefix, entry] of entries) {
+  const module = checker.getSymbolOfSourceFile(entry);
+  if (!module) throw new Error(`${entry} is no module: build the package`);
+  for (const symbol of checker.getExportsOfModule(module)) {
+    const declared = symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
+    if (!exported.has(declared)) exported.set(declared, prefix + symbol.name);
+  }
+}
 const facts = new Set<string>();
 
 const ours = api.getCanonicalFileName(`${root}/dist/`);
