@@ -45,7 +45,7 @@ test: link-examples frameworks
 	node --test --test-timeout=300000 --test-concurrency=2 test/*.test.js $(FRAMEWORKS)/*.test.js \
 		$(EXAMPLES)/*.test.ts
 
-dist: $(INSTALLED)
+dist: build
 	$(if $(OUT),,$(error set OUT to the directory for the tarball))
 	mkdir -p "$(OUT)"
-	npm pack --silent --pack-destination "$(OUT)"
+	npm pack --silent --ignore-scripts --pack-destination "$(OUT)"

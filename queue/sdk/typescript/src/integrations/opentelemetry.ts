@@ -29,7 +29,7 @@ export interface TraceJobsOptions extends TraceOptions {
   linkOnly?: boolean;
 }
 
-/** Returns middleware for TierQ.use. It runs each enqueue in a span "send QUEUE", and names that span in the headers. */
+/** Returns middleware for TierQ.use. It runs each enqueue in a span "send QUEUE", which the headers name. */
 export function traceEnqueues(options: TraceOptions = {}): EnqueueMiddleware {
   const tracer = readOptions("traceEnqueues", options, []);
   return async (enqueue, next) => {

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { trace } from "@opentelemetry/api";
 import * as Sentry from "@sentry/node";
-import { Hold, Reject, TierQ } from "tierq";
+import { defineHandler, Hold, Reject, TierQ } from "tierq";
 import { traceJobs } from "tierq/opentelemetry";
 import { reportFailures } from "tierq/sentry";
 import { startSingle } from "../hosts.js";
@@ -113,6 +113,17 @@ for (const enableOpenTelemetrySetup of [false, true]) {
         ["rejected", "no"],
         ["stuck", "JOB_TIMEOUT: the time limit of 10 ms has passed"],
       ]);
+    });
+
+    test("gets one event at a kind's own limit", async (t) => {
+      const q = await createQueue(tq, { config: { maxAttempts: 5 } });
+      await q.add("k");
+      reported(t, q, { k: defineHandler({ attempts: 2, backoffMs: [1] }, (job) => assert.fail(`${job.attempt}`)) });
+      await q.reach("dead", 1);
+      assert.deepEqual(
+        (await eventsOf(q)).map((event) => event.contexts.tierq.attempt),
+        [2],
+      );
     });
 
     test("gets an event for each failure of a job without a limit", async (t) => {
