@@ -8,7 +8,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from prometheus_client import CollectorRegistry
-from support import Queue, running
+from support import Queue, running, until
 
 import tierq.opentelemetry
 import tierq.prometheus
@@ -99,7 +99,7 @@ def test_metrics_count_each_outcome(tq):
     registry, queue = CollectorRegistry(), Queue(tq, maxAttempts=5, backoffBaseMs=1)
     for client in (Client(), tq):
         tierq.prometheus.instrument(client, registry=registry)
-    errors = [OSError(), Hold(0), Reject()]
+    errors = [OSError(), Hold(0), Reject(), Reject()]
 
     def handler(job):
         if job.payload:
@@ -111,7 +111,9 @@ def test_metrics_count_each_outcome(tq):
 
     queue.put(0, 0, 1)
     with running(queue.worker(handler)):
-        queue.wait(unfinished=0)
+        queue.wait(dead=1)
+        queue.call("RedriveDeadLetters")
+        until(lambda: not errors)
     outcomes = "ack", "nack", "release", "reject", "interrupted"
-    assert [value("handled_total", outcome=outcome) for outcome in outcomes] == [2, 1, 1, 1, 0]
-    assert [value(name) for name in ("duration_seconds_count", "waited_seconds_count", "running")] == [5, 3, 0]
+    assert [value("handled_total", outcome=outcome) for outcome in outcomes] == [2, 1, 1, 2, 0]
+    assert [value(name) for name in ("duration_seconds_count", "waited_seconds_count", "running")] == [6, 3, 0]

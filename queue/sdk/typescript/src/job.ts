@@ -20,6 +20,8 @@ export interface Job<Payload = unknown> {
   readonly maxAttempts: number | undefined;
   /** Whether a failure of this attempt makes the job a dead letter. */
   readonly lastAttempt: boolean;
+  /** How often the job has been redriven. Its attempts count from 1 again each time. */
+  readonly redrives: number;
   /** Why the previous attempt failed, or "". */
   readonly lastFailure: string;
   /** The key as UTF-8, or "". */
@@ -86,6 +88,7 @@ export function decodeJob(
     attempt,
     maxAttempts: limit === Infinity ? undefined : limit,
     lastAttempt: attempt >= limit,
+    redrives: message.round ?? 0,
     lastFailure: message.lastFailure ?? "",
     key: decodeText(message.key),
     headers,

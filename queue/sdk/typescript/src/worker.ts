@@ -1,4 +1,5 @@
 import { MessageChannel } from "node:worker_threads";
+import { isolated } from "./context.js";
 import type { DeclareLimits } from "./declarations.js";
 import { describe, expected, TierQError } from "./errors.js";
 import { detailOf } from "./failure.js";
@@ -84,7 +85,7 @@ export class Worker implements WorkerHandle {
   async #run(): Promise<void> {
     const forget = onAbort(this.#config.signal, () => this.#stop());
     if (this.#config.signal?.aborted) this.#stop();
-    if (await this.#prepare()) await this.#serve();
+    if (await isolated(() => this.#prepare())) await this.#serve();
     this.#channel.port1.close();
     forget();
     this.#over = true;

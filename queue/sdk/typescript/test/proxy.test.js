@@ -16,7 +16,11 @@ describe("behind a proxy", { concurrency: true }, () => {
     const codes = { 403: "NOT_PERMITTED", 407: "AUTH_FAILED" };
     for (const status of [301, 307, 400, 403, 405, 407, 411, 414, 415, 431, 501]) {
       const proxy = await startProxy("", () => ({ status, headers, body: { message: "no" } }));
-      const error = { code: codes[status] ?? "MALFORMED", effect: "none", message: new RegExp(`${status} .*: \\w+`) };
+      const error = {
+        code: codes[status] ?? "MALFORMED_PAYLOAD",
+        effect: "none",
+        message: new RegExp(`${status} .*: \\w+`),
+      };
       await assert.rejects(new TierQ({ addrs: proxy.addr }).publish("q", Array(4).fill({ body: "" })), error);
       assert.equal(proxy.bodies("Publish").length, 1);
     }

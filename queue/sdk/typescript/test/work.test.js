@@ -34,7 +34,7 @@ describe("a worker", { concurrency: 6 }, () => {
     startWorker(t, tq, q, {}, { grüße: (job) => (job.attempt === 1 ? new Retry(0, "busy") : seen.open(job)) });
     const { signal, publishedAt, headers, idempotencyKey, ...facts } = await seen.opened;
     const content = { kind: "grüße", payload: { to: "😀" }, body: '{"to":"😀"}', key: "a\0\n", priority: 3 };
-    const attempts = { attempt: 2, maxAttempts: 2, lastAttempt: true, lastFailure: "busy" };
+    const attempts = { attempt: 2, maxAttempts: 2, lastAttempt: true, redrives: 0, lastFailure: "busy" };
     assert.deepEqual(facts, { id, queue: q.name, group: "g", ...attempts, ...content });
     assert.equal(idempotencyKey, `${id}@${publishedAt.getTime()}`);
     assert.deepEqual({ ...headers }, { kind: "grüße", h: "é" });

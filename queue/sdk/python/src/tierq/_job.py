@@ -31,6 +31,7 @@ class Job(Generic[_Payload]):
         idempotency_key: Stays the same through dead-letter queues, redrives and moves, and no other job ever has it.
         attempt: Counts from 1.
         max_attempts: The lower limit of the group and the kind, or None if neither is known to have one.
+        redrives: How often the job has been redriven. Its attempts count from 1 again each time.
         key: The key, or "". Keys and header values are decoded as UTF-8 with "surrogateescape".
         last_failure: Why the previous attempt failed, or "".
         cancelled: Is set at the time limit, when the lease is lost, and at the end of the drain.
@@ -51,9 +52,9 @@ class Job(Generic[_Payload]):
     queue: str = field(default="", repr=False)
     group: str = field(default="", repr=False)
     max_attempts: int | None = field(default=None, repr=False)
+    redrives: int = field(default=0, repr=False)
     # A stop or a lost lease has come before the time limit, so an ordinary exception uses no attempt.
     _interrupted: bool = field(default=False, init=False, repr=False)
-    _redriven: bool = field(default=False, init=False, repr=False)
     _context: contextvars.Context | None = field(default=None, init=False, repr=False)
 
     @property
@@ -72,7 +73,7 @@ def read_job(queue: str, group: str, max_attempts: int | None, message: _wire.Me
     headers = read_headers(message.get("headers", []))
     job_id = f"{queue}/{message.get('partition', 0)}/{message.get('address', 0)}"
     published = message.get("publishedUnixMs", "0")
-    job = Job(
+    return Job(
         id=job_id,
         idempotency_key=message.get("idempotencyKey") or f"{job_id}@{published}",
         kind=headers.get("kind", ""),
@@ -85,9 +86,8 @@ def read_job(queue: str, group: str, max_attempts: int | None, message: _wire.Me
         queue=queue,
         group=group,
         max_attempts=max_attempts,
+        redrives=message.get("round", 0),
     )
-    job._redriven = "round" in message
-    return job
 
 
 def read_headers(headers: list[_wire.Header]) -> dict[str, str]:

@@ -38,7 +38,7 @@ def instrument(client: Client, *, registry: CollectorRegistry = REGISTRY) -> Non
         labels = job.queue, job.group, job.kind  # Only a kind that has a handler gets here.
         # Prometheus sees no increase in a counter that begins at 1, so all outcomes begin at 0 together.
         handled = {outcome: metrics.handled.labels(*labels, outcome) for outcome in get_args(JobOutcome)}
-        if job.attempt == 1 and not job._redriven:  # The time before a retry says nothing of the backlog.
+        if job.attempt == 1 and not job.redrives:  # The time before a retry or a redrive says nothing of the backlog.
             metrics.waited.labels(*labels).observe(max(time.time() - job.published_at.timestamp(), 0))
         with metrics.running.labels(*labels).track_inprogress(), metrics.duration.labels(*labels).time():
             try:

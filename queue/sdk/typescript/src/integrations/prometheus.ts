@@ -34,8 +34,10 @@ export function measureJobs(options: MeasureOptions = {}): Middleware {
       for (const outcome of OUTCOMES) handled.inc({ ...labels, outcome }, 0);
       begun.add(series);
     }
-    // The time before a retry says nothing of the backlog.
-    if (job.attempt <= 1) waited.observe(labels, Math.max(Date.now() - job.publishedAt.getTime(), 0) / 1000);
+    // The time before a retry or a redrive says nothing of the backlog.
+    if (job.attempt <= 1 && job.redrives === 0) {
+      waited.observe(labels, Math.max(Date.now() - job.publishedAt.getTime(), 0) / 1000);
+    }
     running.inc(labels);
     const stopTimer = duration.startTimer(labels);
     return observe(job, next, (outcome) => {

@@ -9,7 +9,7 @@ import { HttpInstrumentation } from "@opentelemetry/instrumentation-http";
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { Hold, TierQ } from "tierq";
 import { traceEnqueues, traceJobs } from "tierq/opentelemetry";
-import { startSingle } from "../hosts.js";
+import { startProxy, startSingle } from "../hosts.js";
 import { createQueue, never, range, startWorker, until, untilAborted } from "../support.js";
 
 const newProvider = (exporter) => new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
@@ -158,6 +158,17 @@ describe("tracing", { concurrency: 4 }, () => {
         ["POST", job.name],
       );
     assert.equal(new Set(jobs.map(traceOf)).size, 3);
+  });
+
+  test("adds nothing to a request's trace while its worker waits to declare a queue", async (t) => {
+    const proxy = await startProxy("", () => null);
+    const client = new TierQ({ addrs: proxy.addr });
+    await client.ensureQueue("late", { lazy: true });
+    await inSpan(t.name, async () => startWorker(t, client, { name: "late" }, {}, { k() {} }));
+    await until("the worker has tried three times", () => proxy.bodies("EnsureQueue").length >= 3);
+    const [request] = named(t.name);
+    const inTrace = exporter.getFinishedSpans().filter((span) => traceOf(span) === traceOf(request));
+    assert.deepEqual(inTrace.map(idOf), [idOf(request)]);
   });
 
   test("refuses bad options by name", () => {

@@ -54,14 +54,16 @@ describe("metrics", { concurrency: 4 }, () => {
     assert.doesNotMatch(await registry.metrics(), /unknown/);
   });
 
-  test("have the wait of a first attempt, but not of a retry", async (t) => {
+  test("have the wait of a first attempt, but not of a retry or a redrive", async (t) => {
     const q = await createQueue(tq, { config: { maxAttempts: 2, backoffBaseMs: 1 } });
     await q.add("k", 1, { delayMs: 300 });
     let runs = 0;
-    startWorker(t, tq, q, { middleware: [measureJobs()] }, { k: () => assert.equal(++runs, 2) });
+    startWorker(t, tq, q, { middleware: [measureJobs()] }, { k: () => assert.equal(++runs, 3) });
+    await q.reach("dead", 1);
+    await tq.call("GroupService", "RedriveDeadLetters", { queue: q.name, group: "g" });
     await q.reach("acked", 1);
     const all = await samples(register, q);
-    assert.deepEqual([all['waited_seconds_count{kind="k"}'], all['duration_seconds_count{kind="k"}']], [1, 2]);
+    assert.deepEqual([all['waited_seconds_count{kind="k"}'], all['duration_seconds_count{kind="k"}']], [1, 3]);
     assert.ok(all['waited_seconds_sum{kind="k"}'] >= 0.25);
   });
 
