@@ -111,7 +111,7 @@ func (l *consumer) outcomeOf(handlers context.Context, err error) *settling {
 	case errors.As(err, &reject):
 		return Failure{failure.Line(reject.Reason), detailOf(err, l.h)}.settling("reject", 0)
 	case errors.As(err, &after):
-		return Failure{failure.Reason(err), detailOf(err, l.h)}.settling("nack", after.Delay)
+		return l.nacking(err, after.Delay)
 	case l.interrupted(handlers, err):
 		return refunding()
 	}
@@ -120,9 +120,20 @@ func (l *consumer) outcomeOf(handlers context.Context, err error) *settling {
 
 // failing is the nack for an error that asks for nothing else.
 func (l *consumer) failing(err error) *settling {
-	s := Failure{failure.Reason(err), detailOf(err, l.h)}.settling("nack", -1)
+	s := l.nacking(err, -1)
 	s.excusable = true
 	return s
+}
+
+// nacking is the nack for err, as the policy of the job's kind changes it. A delay below 0 is the group's backoff.
+func (l *consumer) nacking(err error, delay time.Duration) *settling {
+	f := Failure{failure.Reason(err), detailOf(err, l.h)}
+	if retry, ok := errors.AsType[*failure.Retry](err); ok && retry.Last {
+		return f.settling("reject", 0)
+	} else if ok && delay < 0 {
+		delay = retry.Delay
+	}
+	return f.settling("nack", delay)
 }
 
 var (

@@ -39,6 +39,10 @@ type Route struct {
 	handler client.Handler
 	source  any // the program's function, which the history names
 	timeout time.Duration
+
+	attempts   int
+	backoff    func(attempt int) time.Duration
+	badBackoff error // for Worker.Validate
 }
 
 // Handle returns the route that decodes the jobs of kind k, and calls handler with each. The handler's context ends at

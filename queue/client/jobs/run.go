@@ -40,17 +40,24 @@ func newRun(serving context.Context, w Worker, c *client.Client, stop context.Ca
 	return r
 }
 
-// report is the outermost Middleware, so it logs and describes the result that settles the job.
+// report is the outermost Middleware, so it logs and describes the result that settles the job, and adds the policy of
+// the job's kind.
 func (r *run) report(next client.Handler) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
+		route := r.routes[d.Header(KindHeader)]
+		if route.isLastAttempt(d) {
+			ctx = outcome.WithLastAttempt(ctx)
+		}
 		err := next(ctx, d)
 		if err == nil {
 			return nil
 		}
-		if outcome.Of(ctx, err).Failed() {
-			r.Logger.WarnContext(ctx, "tierq: a job has failed", append(about(d), "error", outcome.Text(err))...)
+		detailed := client.WithDetail(err, failure.Detail(err, route.source))
+		if !outcome.Of(ctx, err).Failed() {
+			return detailed
 		}
-		return client.WithDetail(err, failure.Detail(err, r.routes[d.Header(KindHeader)].source))
+		r.Logger.WarnContext(ctx, "tierq: a job has failed", append(about(d), "error", outcome.Text(err))...)
+		return r.withRetry(ctx, route, d, detailed)
 	}
 }
 
@@ -67,6 +74,9 @@ func (r *run) handle(ctx context.Context, d *client.Delivery) error {
 		}
 		reason := fmt.Sprintf("unknown kind %.128q", kind)
 		return &client.Unhandled{Reason: reason, Delay: r.UnknownKindDelay, GiveUpAfter: r.UnknownKindTimeout}
+	}
+	if err := route.refuseUsedUp(d); err != nil {
+		return err
 	}
 	t, err := r.awaitTurn(ctx, d)
 	if err != nil {

@@ -90,6 +90,12 @@ func (w Worker) Validate() error {
 		if r.handler == nil {
 			refuse("Worker.Routes[%d]: the handler is nil: give Kind.Handle a function", i)
 		}
+		if r.attempts < 0 {
+			refuse("Worker.Routes[%d]: the attempts are below 0: use 0 for the group's limit", i)
+		}
+		if r.badBackoff != nil {
+			refuse("Worker.Routes[%d]: %w", i, r.badBackoff)
+		}
 	}
 	for i, m := range w.Middleware {
 		if m == nil {

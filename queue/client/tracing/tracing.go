@@ -2,7 +2,8 @@
 //
 // [Inject] writes the caller's span into the headers traceparent and tracestate. [Wrap] runs a handler in a span
 // "process QUEUE" that links to that span. The handler's span starts a trace of its own, because a delay can last for
-// days. Retries, redrives and dead-letter copies keep headers, so every attempt links to the one publish.
+// days; [Tracer.Continue] changes that. Retries, redrives and dead-letter copies keep headers, so every attempt links
+// to the one publish.
 //
 // The package uses only the API of OpenTelemetry. The program installs an SDK and an exporter; without them no span is
 // recorded, but a handler still passes the message's context on to what it publishes.
@@ -43,6 +44,9 @@ type Tracer struct {
 	// Propagator carries further context, such as baggage. W3C Trace Context is always carried. Defaults to the
 	// global propagator.
 	Propagator propagation.TextMapPropagator
+	// Continue makes a handler's span a child of the publish, so that a request and its jobs share one trace. The span
+	// keeps its link. This is the default of the packages for Python and TypeScript.
+	Continue bool
 }
 
 // Inject is [Tracer.Inject] with the globals. It fits jobs.Queue.OnEnqueue.
@@ -78,7 +82,10 @@ func (t Tracer) Wrap(next client.Handler) client.Handler {
 		// A span around Consume is not the publish.
 		ctx = t.propagator().Extract(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), headersOf{d})
 		options := []trace.SpanStartOption{
-			trace.WithNewRoot(), trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(attributesOf(d)...),
+			trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(attributesOf(d)...),
+		}
+		if !t.Continue {
+			options = append(options, trace.WithNewRoot())
 		}
 		if publish := trace.SpanContextFromContext(ctx); publish.IsValid() {
 			options = append(options, trace.WithLinks(trace.Link{SpanContext: publish}))

@@ -104,6 +104,21 @@ func TestSpan(t *testing.T) {
 	assert.GreaterOrEqual(t, waited.AsInt64(), time.Hour.Milliseconds())
 }
 
+func TestContinue(t *testing.T) {
+	tracer, spans := recording()
+	tracer.Continue = true
+	around, _ := tracer.Provider.Tracer("test").Start(t.Context(), "consume")
+	handler := tracer.Wrap(func(context.Context, *client.Delivery) error { return nil })
+	require.NoError(t, handler(around, &client.Delivery{Headers: headers("traceparent", parent)}))
+	require.NoError(t, handler(around, &client.Delivery{}))
+
+	child, alone := spans.GetSpans()[0], spans.GetSpans()[1]
+	assert.Equal(t, "11111111111111111111111111111111", child.SpanContext.TraceID().String())
+	assert.Equal(t, "2222222222222222", child.Parent.SpanID().String())
+	assert.Len(t, child.Links, 1)
+	assert.False(t, alone.Parent.IsValid(), "a span around Consume is no parent")
+}
+
 func TestNoLinkWithoutAValidParent(t *testing.T) {
 	for _, in := range [][]client.Header{nil, headers("traceparent", "nonsense")} {
 		tracer, spans := recording()

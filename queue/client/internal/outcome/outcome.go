@@ -28,6 +28,13 @@ var All = []Outcome{Ack, Nack, Reject, Release, Interrupted}
 // ErrStopping is wrapped around the error of a job that has failed while its worker stops.
 var ErrStopping = fmt.Errorf("%w, because the worker stops", client.ErrRelease)
 
+type lastAttemptKey struct{}
+
+// WithLastAttempt marks the context of a job whose kind allows no further attempt, so that its failure is a reject.
+func WithLastAttempt(ctx context.Context) context.Context {
+	return context.WithValue(ctx, lastAttemptKey{}, true)
+}
+
 // Of returns the outcome of a handler that was called with ctx, and has returned err.
 func Of(ctx context.Context, err error) Outcome {
 	_, rejected := errors.AsType[*client.Reject](err)
@@ -45,6 +52,8 @@ func Of(ctx context.Context, err error) Outcome {
 		return Reject
 	case !putOff && errors.Is(ctx.Err(), context.Canceled):
 		return Interrupted
+	case ctx.Value(lastAttemptKey{}) != nil:
+		return Reject
 	}
 	return Nack
 }
