@@ -62,6 +62,12 @@ func testTrail(t *testing.T) {
 	admin.must("PutSchedule",
 		members{"queue": "q", "name": "s", "spec": members{"cron": "0 0 1 1 *", "body_text": body, "headers": headers}})
 	admin.must("ActOnMessages", members{"queue": "q", "act": "ACT_REMOVE", "query": members{"text": body}})
+	for range 2 { // The repeat only reads.
+		admin.must("EnsureQueue", members{"name": "q", "options": members{"max_messages": 99}})
+		admin.must("EnsureGroup", members{"queue": "q", "name": "g"})
+	}
+	admin.must("CancelJob", members{"id": "q/0/1"})
+	admin.rpc("EnsureQueue", members{"name": "foreign"})
 	admin.must("ListHolds", members{"queue": "q"})
 	admin.must("LiftHolds", members{"queue": "q", "whole_group": true})
 	admin.must("PurgeDeadLetters", members{"queue": "q", "dry_run": true})
@@ -100,6 +106,8 @@ func testTrail(t *testing.T) {
 			"1 default/trail CreateQueue OK", "1 default/trail ConfigureQueue OK",
 			"1 deploy T/q CreateQueue OK", "1 deploy T/q PutSchedule OK", "1 deploy T/q ActOnMessages OK",
 			"1 deploy T/q sqs:PurgeQueue OK", "2 worker T/q PurgeQueue OK", "1 deploy T/q LiftHolds OK",
+			"1 deploy T/q ConfigureQueue OK", "1 deploy T/q CreateGroup OK", "1 deploy T/q CancelJob OK",
+			"1 deploy T/foreign EnsureQueue NOT_PERMITTED",
 			"2 worker T/absent DeleteQueue UNKNOWN_QUEUE",
 			"1 deploy T/foreign DeleteQueue NOT_PERMITTED", "1 deploy T/ ListTokens NOT_PERMITTED",
 			"1 / sqs:DeleteQueue AUTH_FAILED", "1 / Publish AUTH_FAILED", "1 deploy T/q ListMovedLetters NOT_PERMITTED",
@@ -108,6 +116,7 @@ func testTrail(t *testing.T) {
 	_, text := operator.trail()
 	require.Contains(t, text, fmt.Sprintf(`"result":{"id":%d}`, admin.id))
 	require.Contains(t, text, `"request":{"all":true,"queue":"q"}`)
+	require.Contains(t, text, `"request":{"id":"q/0/1"},"result":{"outcome":"CANCEL_OUTCOME_CANCELLED"}`)
 	for _, secret := range []string{
 		body, base64.StdEncoding.EncodeToString([]byte(body)),
 		operatorToken, admin.token, admin.secret, person.token, join,

@@ -140,6 +140,8 @@ func testGrants(t *testing.T) {
 	s.run("dead-letter queues", testGrantsOnDeadLetterQueues)
 	s.run("move tasks", testGrantsOnMoveTasks)
 	s.run("job lookups", testGrantsOnJobLookups)
+	s.run("declarations", testGrantsOnDeclarations)
+	s.run("cancels", testGrantsOnCancels)
 	s.run("terms", testTermsOfTokens)
 }
 
@@ -184,7 +186,7 @@ func requestFor(m protoreflect.MethodDescriptor, queue, receipt string) members 
 		in["name"] = queue
 	case in["spec"] != nil:
 		in["spec"] = members{"to_group": "none"}
-	case name == "GetJob":
+	case strings.HasSuffix(name, "Job"):
 		in["id"] = queue + "/0/1"
 	case name == "GrowQueue":
 		in["partitions"] = 2

@@ -56,6 +56,7 @@ var cancelRows = []cancelRow{
 	{"queue usage", noEffect, 3},
 	{"browse q", noEffect, 3},
 	{"job q/0/1", noEffect, 3},
+	{"message cancel q/0/1", maybe, 3},
 	{"message retry q --all", maybe, 3},
 	{"message remove q 7", maybe, 3},
 	{"message bury q --key k", maybe, 3},

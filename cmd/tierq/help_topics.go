@@ -57,6 +57,9 @@ tierq message remove orders --group billing --key order-1042 --dry-run
 tierq message remove orders 2:17 --group billing --take-held`,
 	"message bury": `
 tierq message bury orders --group billing --header v=1 --why "old format"`,
+	"message cancel": `
+tierq message cancel mail/0/17
+tierq message cancel acme/mail/0/17 --interrupt   # also if it is running`,
 	"message recover": `
 tierq message recover orders --group billing --all --dry-run`,
 	"message move": `

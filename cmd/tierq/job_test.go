@@ -94,6 +94,12 @@ func testJobFollowsAMessageThroughItsLife(t *testing.T) {
 	f.ok("settle ack shop/mail --group g --late", m.Receipt)
 	f.await(`\nJOB +`+m.ID+`\nSTATE +finished `, "job", id)
 
+	f.ok("send shop/mail again --partition 0")
+	f.receive("shop/mail")
+	require.Equal(t, []string{"running"}, f.rows("result", "message cancel shop/mail/0/1"))
+	require.Equal(t, []string{"cancelled"}, f.rows("result", "message cancel shop/mail/0/1 --interrupt"))
+	require.Equal(t, []string{"finished"}, f.rows("result", "message cancel shop/mail/0/1"))
+
 	require.Contains(t, f.refused("job shop/mail/1/99"), "UNKNOWN_MESSAGE")
 	require.Contains(t, f.refused("job mail/1/1"), "UNKNOWN_QUEUE", "the default tenant has no such queue")
 	require.Contains(t, f.refused("job mail/1/1 --token-file", f.token("shop", "produce")), "lacks the role")

@@ -276,11 +276,7 @@ paths:
       operationId: getJob
       summary: Find a message by its id, and return its state and its failed attempts.
       parameters:
-        - name: id
-          in: path
-          required: true
-          description: The id, such as mail/0/17, or the idempotency key. Its slashes may be escaped.
-          schema: {type: string, maxLength: 128}
+        - $ref: "#/components/parameters/id"
       responses:
         "200":
           description: The message, or that it has finished or moved.
@@ -288,15 +284,37 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/FoundJob"}
         default: {$ref: "#/components/responses/Failure"}
+    delete:
+      operationId: cancelJob
+      summary: Remove a message from all its groups. This needs the roles produce and consume, or admin.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - name: interrupt
+          in: query
+          description: Also finish a message that a consumer has leased.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: What has become of the message.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Cancelled"}
+        default: {$ref: "#/components/responses/Failure"}
 components:
   securitySchemes:
     token:
       type: http
       scheme: bearer
       description: >-
-        Needed with auth.required. A publish needs the role produce, and every other call the role consume.
+        Needed with auth.required. A publish needs the role produce, every other call consume, and a cancel both.
         An operator names a tenant with the header Tierq-Tenant.
   parameters:
+    id:
+      name: id
+      in: path
+      required: true
+      description: The id, such as mail/0/17, or the idempotency key. Its slashes may be escaped.
+      schema: {type: string, maxLength: 128}
     queue:
       name: queue
       in: path
@@ -477,6 +495,14 @@ components:
         name: {type: string}
         value: {type: string}
         value_base64: {type: string, format: byte}
+    Cancelled:
+      type: object
+      required: [outcome]
+      properties:
+        outcome:
+          type: string
+          enum: [cancelled, running, finished]
+          description: A running message was left to its consumer, and a finished one had ended already.
     Settled:
       type: object
       required: [results]

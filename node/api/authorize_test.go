@@ -53,6 +53,10 @@ func testEveryCallHasARole(t *testing.T) {
 				require.NotEqual(t, role == 0, !operatorsOnly[procedure] && !operatorServices[s.FullName()], "%s has no role, or two", procedure)
 				for name, caller := range roles {
 					may := role&caller.Roles != 0 || caller.Roles == RoleOperator || caller.Roles == RoleAdmin && role != 0
+					if s.Methods().Get(j).Name() == "CancelJob" { // It takes both produce and consume.
+						may = caller.Roles >= RoleAdmin
+						require.True(t, passes(t, Caller{"acme", RoleProduce | RoleConsume}, procedure))
+					}
 					require.Equal(t, may, passes(t, caller, procedure), "%s with %s", procedure, name)
 				}
 			}

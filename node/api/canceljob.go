@@ -7,7 +7,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/internal/ctxtime"
 	"github.com/tierq/tierq/node/internal/apierror"
 	"github.com/tierq/tierq/node/internal/route"
@@ -97,7 +96,7 @@ func (c *cancellation) at(ctx context.Context, id tierqv1.JobID) (movedTo []stri
 		return nil, err
 	}
 	leased, removed := map[string]bool{}, false
-	for try := range cancelTries {
+	for try := 0; ; try++ {
 		job, err := c.readOwn(ctx, id)
 		if err != nil {
 			return nil, err
@@ -112,8 +111,8 @@ func (c *cancellation) at(ctx context.Context, id tierqv1.JobID) (movedTo []stri
 			}
 			return job.MovedTo, err
 		}
-		if try > 0 && ctxtime.Sleep(ctx, cancelPause) != nil {
-			break
+		if try == cancelTries || try > 0 && ctxtime.Sleep(ctx, cancelPause) != nil {
+			return nil, keptBy(open[0])
 		}
 		for _, g := range open {
 			done, err := route.Call(ctx, messageService(c.jobService).ActOnMessages, &tierqv1.ActOnMessagesRequest{
@@ -130,8 +129,15 @@ func (c *cancellation) at(ctx context.Context, id tierqv1.JobID) (movedTo []stri
 			}
 		}
 	}
-	return nil, code.New(code.Unavailable, "the job is on its way to a dead-letter queue: repeat the call, and see %s "+
-		"if that lasts", advice.In(TenantOf(ctx), "tierq doctor"))
+}
+
+// keptBy explains why a group has not let a job go.
+func keptBy(g *tierqv1.JobInGroup) error {
+	if g.State == tierqv1.JobState_JOB_STATE_DEAD {
+		return code.New(code.DeadExporting, "the job is on its way from group %q to a dead-letter queue, which may be "+
+			"full or down: repeat the call when that queue has taken the job", g.Group)
+	}
+	return code.New(code.Unavailable, "group %q could not remove the job in time: repeat the call", g.Group)
 }
 
 // readOwn reads one address. It refuses a message with another idempotency key than the caller's, which a queue can

@@ -28,7 +28,7 @@ func TestEveryCallHasARuleForUnknownFields(t *testing.T) {
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition RedriveDeadLetters
 		ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue ResumeSchedule
 		RecordBackup RevokeToken RunSchedule StartRedrive LiftHolds Preview
-		StartMessageMove CountMessageMove CancelMessageMove`)
+		StartMessageMove CountMessageMove CancelMessageMove CancelJob EnsureQueue EnsureGroup EnsureSchedule`)
 	var all []string
 	for procedure, m := range everyProcedure {
 		name := string(m.Name())

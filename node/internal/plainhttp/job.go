@@ -12,7 +12,15 @@ import (
 // jobsPath is followed by a job's id or idempotency key.
 const jobsPath = prefix + "jobs/"
 
-var jobRoute = &route{tierqv1connect.JobServiceGetJobProcedure, nil, noBody, getJob}
+// jobRoutes has the route of each method.
+var jobRoutes = map[string]*route{
+	http.MethodGet:    {tierqv1connect.JobServiceGetJobProcedure, nil, noBody, getJob},
+	http.MethodDelete: {tierqv1connect.JobServiceCancelJobProcedure, []string{"interrupt"}, noBody, cancelJob},
+}
+
+type cancelled struct {
+	Outcome string `json:"outcome"`
+}
 
 type job struct {
 	ID             string       `json:"id"`
@@ -69,6 +77,17 @@ func getJob(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	}
 	writeJSON(w, http.StatusOK, answer)
 	return nil
+}
+
+// cancelJob answers with 200 also for a running job, because the call has done all that it was asked.
+func cancelJob(ctx context.Context, c *call, w http.ResponseWriter) *failure {
+	c.query.checkText("id", c.jobID)
+	request := &tierqv1.CancelJobRequest{Id: c.jobID, Interrupt: c.query.flag("interrupt")}
+	resp, failed := invoke(ctx, c, c.Jobs.CancelJob, request)
+	if failed == nil {
+		writeJSON(w, http.StatusOK, cancelled{resp.GetOutcome().Word()})
+	}
+	return failed
 }
 
 func jobOf(j *tierqv1.Job) job {

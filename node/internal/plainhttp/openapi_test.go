@@ -56,6 +56,9 @@ func TestOpenAPIEqualsTheRoutes(t *testing.T) {
 	require.Len(t, paths.keys(), len(routes)+1)
 	lookup := paths.at(jobsPath+"{id}", "get", "responses", "200", "content", jsonType, "schema")
 	requireSchema(t, reflect.TypeFor[foundJob](), lookup)
+	require.Equal(t, []string{"delete", "get"}, paths.at(jobsPath+"{id}").keys())
+	cancel := paths.at(jobsPath+"{id}", "delete", "responses", "200", "content", jsonType, "schema")
+	requireSchema(t, reflect.TypeFor[cancelled](), cancel)
 	answers := map[string]any{"messages": published{}, "receive": received{}}
 	for name, route := range routes {
 		require.Equal(t, []string{"post"}, paths.at(queuesPath+"{queue}/"+name).keys(), name)

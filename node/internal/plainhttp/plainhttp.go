@@ -121,21 +121,23 @@ type callKey struct{}
 
 func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	queue, route := routeOf(r.URL)
-	method := http.MethodPost
 	jobID, ofJob := strings.CutPrefix(r.URL.Path, jobsPath)
 	if ofJob {
 		queue, _, _ = strings.Cut(jobID, "/")
-		route, method = jobRoute, http.MethodGet
+		route = jobRoutes[r.Method]
 	}
 	switch {
 	case r.URL.Path == openAPIPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 		write(w, http.StatusOK, "application/yaml", openAPI)
+	case ofJob && route == nil:
+		w.Header().Set("Allow", "GET, DELETE")
+		f.refuseRoute(w, http.StatusMethodNotAllowed, "method: use GET to look the job up, or DELETE to cancel it")
 	case route == nil:
 		f.refuseRoute(w, http.StatusNotFound, "path: use POST "+queuesPath+"QUEUE/ and one of "+routeNames()+
 			", or GET "+jobsPath+"ID; GET "+openAPIPath+" describes them")
-	case r.Method != method:
-		w.Header().Set("Allow", method)
-		f.refuseRoute(w, http.StatusMethodNotAllowed, "method: use "+method+", as `curl -X "+method+"` does")
+	case !ofJob && r.Method != http.MethodPost:
+		w.Header().Set("Allow", http.MethodPost)
+		f.refuseRoute(w, http.StatusMethodNotAllowed, "method: use POST, as `curl -X POST` does")
 	default:
 		c := &call{front: f, route: route, queue: queue, jobID: jobID, header: r.Header, connection: r.Context()}
 		r = r.WithContext(context.WithValue(r.Context(), callKey{}, c))

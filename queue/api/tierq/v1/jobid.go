@@ -51,3 +51,8 @@ func (m *Message) IdempotencyKeyIn(queue string) string {
 	}
 	return JobID{queue, m.GetPartition(), m.GetAddress(), m.GetPublishedUnixMs()}.String()
 }
+
+// Word returns the outcome as the command line and plain HTTP show it: cancelled, running or finished.
+func (o CancelOutcome) Word() string {
+	return strings.ToLower(strings.TrimPrefix(o.String(), "CANCEL_OUTCOME_"))
+}

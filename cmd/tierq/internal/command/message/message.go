@@ -28,7 +28,7 @@ func messageCommand(a *cli.App) *cobra.Command {
 			"Other groups keep the messages."),
 		bulkCommand(a, tierqv1.Act_ACT_BURY, "bury", "move messages to the group's dead letters",
 			"A redrive brings them back."),
-		recoverCommand(a), moveCommand(a), moveStatus(a), moveCancel(a))
+		cancelJobCommand(a), recoverCommand(a), moveCommand(a), moveStatus(a), moveCancel(a))
 }
 
 func recoverCommand(a *cli.App) *cobra.Command {
