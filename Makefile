@@ -203,11 +203,16 @@ TEST_EXAMPLES = packages=$$(mktemp -d) && trap 'rm -rf "$$packages"' EXIT && que
 
 .PHONY: examples
 examples: ## run the programs and proxies of docs/examples (needs haproxy, nginx and its environment.yml)
-	$(TEST_EXAMPLES) -skip 'TestDrill|TestSituations'
+	$(TEST_EXAMPLES) -skip 'TestDrill|TestSituations|TestApps'
 
 .PHONY: worker-drill
 worker-drill: ## Go, Python, TypeScript and tierq work through the same faults (needs docs/examples/environment.yml)
 	$(TEST_EXAMPLES) -run 'TestDrill|TestSituations'
+
+.PHONY: apps
+apps: ## docs/examples/apps through faults, and a trace through three languages (needs its environment.yml)
+	$(MAKE) -C docs/examples/apps check
+	$(TEST_EXAMPLES) -run TestApps
 
 # Builds the program as $$TIERQ_BIN, for the rest of a recipe's line.
 WITH_PROGRAM = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && export TIERQ_BIN="$$bin/tierq" && \
