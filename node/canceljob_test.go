@@ -42,9 +42,12 @@ func (f *partitionFleet) cancels(id string, interrupt bool, want client.CancelOu
 	require.Equal(f, want.Word(), got.Word(), id)
 }
 
-// cancelsOnce also checks that the message is gone, and that a repeat changes nothing.
+// cancelsOnce also checks that a dry run and a repeat change nothing, and that the message is gone.
 func (f *partitionFleet) cancelsOnce(id string) {
 	f.Helper()
+	would, err := f.c.CancelJob(f.ctx, id, client.CancelOptions{DryRun: true})
+	require.NoError(f, err)
+	require.Equal(f, client.JobCancelled, would)
 	f.cancels(id, false, client.JobCancelled)
 	f.cancels(id, true, client.JobFinished)
 	job := f.jobAt(id)

@@ -22,7 +22,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		apply dead-cancel dead-purge dead-redrive delayed-cancel delayed-reschedule doctor group-claim group-configure
 		group-create group-delete group-lift group-move group-pause group-reset group-resume host-drain
 		host-pause-repair host-remove host-token message-bury message-recover message-remove message-retry
-		queue-configure queue-create schedule-create message-move message-move-cancel
+		queue-configure queue-create schedule-create message-move message-move-cancel message-cancel
 		queue-delete queue-grow queue-pause queue-purge queue-resume rebalance receive replicate schedule-delete
 		schedule-pause schedule-put schedule-resume schedule-run send settle-ack settle-extend settle-nack settle-reject
 		settle-release shard-rebuild shard-recover shard-release snapshot-restore snapshot-save tenant-configure
@@ -36,7 +36,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep
 		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url across-homes
 		to-queue to-group keep-dead former-queue former-group
-		key-base64 retry whole-group prune refill late`)
+		key-base64 retry whole-group prune refill late interrupt`)
 	for _, o := range slices.Concat(definitions.OptionsOf(&tierqv1.QueueOptions{}),
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())

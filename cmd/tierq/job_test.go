@@ -96,9 +96,11 @@ func testJobFollowsAMessageThroughItsLife(t *testing.T) {
 
 	f.ok("send shop/mail again --partition 0")
 	f.receive("shop/mail")
-	require.Equal(t, []string{"running"}, f.rows("result", "message cancel shop/mail/0/1"))
-	require.Equal(t, []string{"cancelled"}, f.rows("result", "message cancel shop/mail/0/1 --interrupt"))
-	require.Equal(t, []string{"finished"}, f.rows("result", "message cancel shop/mail/0/1"))
+	f.await(`WOULD_BE\n.* cancelled`, "message cancel shop/mail/0/1 --interrupt --dry-run")
+	for _, row := range [][2]string{{"", "running"}, {" --interrupt", "cancelled"}, {"", "finished"}} {
+		out, _ := f.ok("message cancel shop/mail/0/1 --json" + row[0])
+		require.JSONEq(t, `{"id":"mail/0/1","result":"`+row[1]+`"}`, out)
+	}
 
 	require.Contains(t, f.refused("job shop/mail/1/99"), "UNKNOWN_MESSAGE")
 	require.Contains(t, f.refused("job mail/1/1"), "UNKNOWN_QUEUE", "the default tenant has no such queue")

@@ -37,11 +37,11 @@ func (s jobService) CancelJob(ctx context.Context,
 	if s.messages == nil || s.deleteMessage == nil {
 		return nil, code.New(code.InvalidArgument, "this server cannot cancel jobs")
 	}
-	c := cancellation{jobService: s, interrupt: req.Msg.GetInterrupt()}
+	c := cancellation{jobService: s, interrupt: req.Msg.GetInterrupt(), dryRun: req.Msg.GetDryRun()}
 	if id.PublishedUnixMs != 0 {
 		c.key = id.String()
 	}
-	if err = c.everywhere(ctx, id); c.cancelled {
+	if err = c.everywhere(ctx, id); c.cancelled && !c.dryRun {
 		err = afterChange(err)
 	}
 	return route.Answer(&tierqv1.CancelJobResponse{Outcome: c.outcome()}, err)
@@ -50,7 +50,7 @@ func (s jobService) CancelJob(ctx context.Context,
 // cancellation is one call of CancelJob.
 type cancellation struct {
 	jobService
-	interrupt bool
+	interrupt, dryRun bool
 	// key is the idempotency key that the caller has given, or "".
 	key string
 	// cancelled and running say that this has been the result in some group.
@@ -104,7 +104,7 @@ func (c *cancellation) at(ctx context.Context, id tierqv1.JobID) (movedTo []stri
 		open := slices.DeleteFunc(job.Groups, func(g *tierqv1.JobInGroup) bool {
 			return g.State >= tierqv1.JobState_JOB_STATE_FINISHED || leased[g.Group]
 		})
-		if len(open) == 0 {
+		if len(open) == 0 || c.dryRun && try > 0 {
 			inNoGroup := job.State == tierqv1.JobState_JOB_STATE_READY
 			if len(leased) == 0 && job.Message != nil && (removed || inNoGroup) {
 				err = c.delete(ctx, partitions.Shards, id)
@@ -117,7 +117,7 @@ func (c *cancellation) at(ctx context.Context, id tierqv1.JobID) (movedTo []stri
 		for _, g := range open {
 			done, err := route.Call(ctx, messageService(c.jobService).ActOnMessages, &tierqv1.ActOnMessagesRequest{
 				Queue: id.Queue, Partition: &id.Partition, Group: g.Group, Act: tierqv1.Act_ACT_REMOVE,
-				Addresses: []uint64{id.Address}, TakeHeld: c.interrupt,
+				Addresses: []uint64{id.Address}, TakeHeld: c.interrupt, DryRun: c.dryRun,
 			})
 			switch {
 			case err != nil && !hasCode(err, code.UnknownGroup):
@@ -152,6 +152,10 @@ func (c *cancellation) readOwn(ctx context.Context, id tierqv1.JobID) (*tierqv1.
 }
 
 func (c *cancellation) delete(ctx context.Context, shards []uint64, id tierqv1.JobID) error {
+	if c.dryRun {
+		c.cancelled = true
+		return nil
+	}
 	if int(id.Partition) >= len(shards) {
 		return code.New(code.Unavailable, "this host does not know partition %d yet: repeat the call", id.Partition)
 	}

@@ -24,6 +24,8 @@ type CancelOptions struct {
 	// Interrupt also finishes a job that a consumer has. Consume ends the handler's context when it next extends the
 	// lease.
 	Interrupt bool
+	// DryRun changes nothing, and returns the outcome that the call would have.
+	DryRun bool
 }
 
 // CancelJob removes the message with an id or an idempotency key from all groups, also if it is delayed, retrying or
@@ -34,6 +36,8 @@ func (c *Client) CancelJob(ctx context.Context, id string, o CancelOptions) (Can
 		return 0, e
 	}
 	stub := func(a *apis) method[tierqv1.CancelJobRequest, tierqv1.CancelJobResponse] { return a.job().CancelJob }
-	res, err := call(ctx, c, write(true), stub, &tierqv1.CancelJobRequest{Id: id, Interrupt: o.Interrupt})
+	h := write(true)
+	h.mutates = !o.DryRun
+	res, err := call(ctx, c, h, stub, &tierqv1.CancelJobRequest{Id: id, Interrupt: o.Interrupt, DryRun: o.DryRun})
 	return res.GetOutcome(), orOlderHost(err, "cancelling of jobs")
 }

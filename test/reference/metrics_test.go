@@ -61,7 +61,8 @@ func TestNamedMetricsExist(t *testing.T) {
 		require.NoError(t, err)
 		for _, page := range pages {
 			for _, named := range regexp.MustCompile(`\btierq_[\w*]+`).FindAllString(readFile(t, page), -1) {
-				if strings.HasPrefix(named, "tierq_pb") { // a module that is generated from tierq.proto
+				// These are a module that is generated from tierq.proto, and the command for Django.
+				if strings.HasPrefix(named, "tierq_pb") || named == "tierq_worker" {
 					continue
 				}
 				exists := slices.ContainsFunc(series, func(s string) bool { ok, _ := path.Match(named, s); return ok })

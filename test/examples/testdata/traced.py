@@ -1,12 +1,13 @@
 """Takes one request that enqueues a job, and prints the spans. See TestAppsShareOneTrace."""
 
-import tierq
-import tierq.opentelemetry
 from flask import Flask
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+
+import tierq
+import tierq.opentelemetry
 
 exporter, provider = InMemorySpanExporter(), TracerProvider()
 provider.add_span_processor(SimpleSpanProcessor(exporter))

@@ -327,7 +327,9 @@ type CancelJobRequest struct {
 	// The job's id, QUEUE/PARTITION/ADDRESS, or its idempotency key.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Also finishes a job that a consumer has leased. The consumer learns of that when it next extends the lease.
-	Interrupt     bool `protobuf:"varint,2,opt,name=interrupt,proto3" json:"interrupt,omitempty"`
+	Interrupt bool `protobuf:"varint,2,opt,name=interrupt,proto3" json:"interrupt,omitempty"`
+	// Changes nothing, and returns the outcome that the call would have.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -372,6 +374,13 @@ func (x *CancelJobRequest) GetId() string {
 func (x *CancelJobRequest) GetInterrupt() bool {
 	if x != nil {
 		return x.Interrupt
+	}
+	return false
+}
+
+func (x *CancelJobRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -802,10 +811,11 @@ const file_tierq_v1_job_proto_rawDesc = "" +
 	"\x0f_max_body_bytes\"Z\n" +
 	"\x0eGetJobResponse\x12\x1f\n" +
 	"\x03job\x18\x01 \x01(\v2\r.tierq.v1.JobR\x03job\x12'\n" +
-	"\acurrent\x18\x02 \x03(\v2\r.tierq.v1.JobR\acurrent\"@\n" +
+	"\acurrent\x18\x02 \x03(\v2\r.tierq.v1.JobR\acurrent\"Y\n" +
 	"\x10CancelJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tinterrupt\x18\x02 \x01(\bR\tinterrupt\"F\n" +
+	"\tinterrupt\x18\x02 \x01(\bR\tinterrupt\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"F\n" +
 	"\x11CancelJobResponse\x121\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x17.tierq.v1.CancelOutcomeR\aoutcome\"\xb2\x03\n" +
 	"\x03Job\x12\x0e\n" +

@@ -4663,8 +4663,7 @@ type ReceiveResponse struct {
 	// Set together with elsewhere if every partition that this host serves has refused the receive with GROUP_PAUSED or
 	// CONSUMER_LIMIT.
 	HeldUp *ErrorDetail `protobuf:"bytes,6,opt,name=held_up,json=heldUp,proto3" json:"held_up,omitempty"`
-	// The group's max_attempts, in an answer with messages. 0 means that attempts are unlimited, or that the host is of
-	// an older version.
+	// The group's max_attempts, in an answer with messages. 0 means that attempts are unlimited.
 	MaxAttempts   uint32 `protobuf:"varint,7,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,12 +30,17 @@ func cancelJobCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := cli.NewTable("ID", "RESULT")
+				column := "RESULT"
+				if o.DryRun {
+					column = "WOULD_BE"
+				}
+				t := cli.NewTable("ID", column)
 				t.AddRow(id.String(), outcome.Word())
 				return a.PrintOne(t)
 			})
 		},
 	}
 	c.Flags().BoolVar(&o.Interrupt, "interrupt", false, "also finish a job that a consumer has, which stops its handler")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what the result would be, and change nothing")
 	return c
 }
