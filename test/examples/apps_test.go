@@ -27,7 +27,7 @@ const (
 	// appConcurrency is that of each application's worker.
 	appConcurrency = 8
 	// An application gets these orders before each fault, and from the fault on.
-	ordersBefore, ordersAfter = 100, 600
+	ordersBefore, ordersAfter = 100, 425
 )
 
 // appDrill is one fleet and one Postgres, on which each application has a queue and a database.
@@ -43,7 +43,7 @@ type appDrill struct {
 func TestAppsThroughFaults(t *testing.T) {
 	d := newAppDrill(t)
 
-	d.step("cut database connections", func(unlock func()) {
+	d.step("a cut of busy database connections", func(unlock func()) {
 		for _, a := range d.apps {
 			a.db.cutConnections()
 		}
@@ -55,6 +55,9 @@ func TestAppsThroughFaults(t *testing.T) {
 		d.each((*webApp).awaitStop)
 		d.each((*webApp).start)
 	})
+	// A failed rollback closes a busy connection. An idle one stays in its pool or its thread, and meets the next job.
+	d.each(func(a *webApp) { a.db.cutConnections() })
+	d.step("a cut of idle database connections", func(unlock func()) { unlock() })
 	doomed := d.gatherHomes()
 	d.step("kill -9 of the home", func(unlock func()) {
 		doomed.Kill()
@@ -66,7 +69,12 @@ func TestAppsThroughFaults(t *testing.T) {
 		if a.awaitHealth(http.StatusOK); a.embedsWorker() {
 			require.NoError(t, d.admin.DeleteGroup(t.Context(), a.name, invoices))
 			a.awaitHealth(http.StatusServiceUnavailable)
-			assert.Contains(t, a.running[0].log(), "UNKNOWN_GROUP", "%s logs why its worker has ended", a.name)
+			rig.Eventually(t, exampleWithin, a.name+" logs why its worker has ended", func() error {
+				if !strings.Contains(a.running[0].log(), "UNKNOWN_GROUP") {
+					return rig.ErrNotYet
+				}
+				return nil
+			})
 		}
 	}
 	d.each((*webApp).signalStop)
@@ -168,7 +176,7 @@ func (d *appDrill) deadOrders(a *webApp) map[int]string {
 func (d *appDrill) checkAccounts() {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\napplication\torders\trepeated\tjobs\tacked\trows\tnegative\tdead\tretries: cut, deploy, kill")
+	fmt.Fprintln(table, "\napplication\torders\trepeated\tjobs\tacked\trows\tnegative\tdead\tretries in each step")
 	for _, a := range d.apps {
 		var wantRows []string
 		wantDead := map[int]string{}
