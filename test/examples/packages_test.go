@@ -62,8 +62,6 @@ func TestPackages(t *testing.T) {
 	languages, f := install(t), rig.NewFleet(t, 2, 1)
 	admin := f.Client(client.Options{})
 	t.Run("a worker with a producer has 15 lines", func(t *testing.T) {
-		f.CreateQueue(admin, "mail", nil)
-		f.CreateGroup(admin, &tierqv1.CreateGroupRequest{Queue: "mail", Name: "senders"})
 		for _, l := range languages {
 			source, err := os.ReadFile(filepath.Join(l.dir, "quickstart"+l.extension))
 			require.NoError(t, err)
@@ -73,6 +71,7 @@ func TestPackages(t *testing.T) {
 			out.await(t, "welcome,", 1)
 			p.stop()
 			require.Equal(t, map[string]int{"ada": 1}, out.of("welcome,"))
+			require.NoError(t, admin.DeleteQueue(t.Context(), "mail")) // Each program must declare the queue itself.
 		}
 	})
 	t.Run("each language runs the jobs of the others", func(t *testing.T) {

@@ -8,6 +8,5 @@ async function welcome(job: Job<Mail>) {
 
 const tq = new TierQ<{ welcome: Mail }>(); // reads TIERQ_ADDR and TIERQ_TOKEN_FILE
 await tq.ensureQueue("mail");
-await tq.ensureGroup("mail", "senders");
 await tq.enqueue("mail", "welcome", { to: "ada" });
-await tq.work("mail", { group: "senders", concurrency: 16 }, { welcome }); // until SIGINT or SIGTERM
+await tq.work("mail", { concurrency: 16 }, { welcome }); // until SIGINT or SIGTERM

@@ -10,9 +10,9 @@ worker = tierq.Worker(tq, "django", group="invoices", concurrency=8)
 
 
 @worker.kind("invoice")
-@transaction.atomic
 def invoice(job: tierq.Job) -> None:
     order = Order.objects.get(id=job.payload["id"])
-    Invoice.objects.get_or_create(order=order, defaults={"amount": order.amount})
-    if order.amount < 0:
-        raise tierq.Reject("the amount is negative")
+    with transaction.atomic():
+        Invoice.objects.get_or_create(order=order, defaults={"amount": order.amount})
+        if order.amount < 0:
+            raise tierq.Reject("the amount is negative")
