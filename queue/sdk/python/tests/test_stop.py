@@ -150,3 +150,16 @@ def test_the_end_of_an_asyncio_application_uses_no_attempt(queue, awaited):
     queue.put(*range(8))
     asyncio.run(main())
     assert [message["attempt"] for message in queue.receive()] == [1] * 8
+
+
+def test_a_signal_that_another_thread_gets_stops_all_workers(queue, python):
+    queue.put(0)
+    process = python(f"""
+        import threading
+        from tierq._worker import run_all
+        workers = [tierq.Worker(tierq.Client(), "{queue.name}", group="g") for _ in range(2)]
+        for worker in workers:
+            worker.kind("k")(lambda job: signal.pthread_kill(threading.get_ident(), signal.SIGTERM))
+        run_all(workers)
+    """)
+    assert (process.wait(), queue.count("unfinished")) == (0, 0)

@@ -6,7 +6,7 @@ import inspect
 import math
 import threading
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any, TypeVar
 
 from . import _check, _isolation
@@ -224,6 +224,9 @@ def run_all(workers: Sequence[Worker]) -> None:
         results = [threads.submit(contextvars.copy_context().run, worker.run) for worker in workers]
         for result in results:
             result.add_done_callback(stop)
+        # Any thread can get a signal, and the main thread runs its handler only when it wakes.
+        while wait(results, 0.05).not_done:
+            pass
     for result in results:
         result.result()
 
