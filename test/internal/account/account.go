@@ -72,11 +72,21 @@ type Delivery struct {
 	asked    bool      // somebody has begun to settle it
 	end      Ending
 	needless bool // it came although the ack of the one before it had been answered OK
+
+	firstHanded time.Time // when the home of its epoch first handed the message out; zero if not known
+	lateAck     time.Time // when its ack was answered OK, if that ack had the option late
+}
+
+// crosses says whether a new home had handed d out before it confirmed the late ack of an earlier delivery. A consumer
+// can look at d after that answer. Only the first delivery of an epoch has the home's own time to prove this.
+func (d Delivery) crosses(acked Delivery, all []Delivery) bool {
+	first := !slices.ContainsFunc(all, func(other Delivery) bool { return other.epoch == d.epoch })
+	return first && d.epoch > acked.epoch && !d.firstHanded.IsZero() && d.firstHanded.Before(acked.lateAck)
 }
 
 // overtakenBy says whether a consumer that looks at d now has had it since before the other delivery was made: it is of
 // an older epoch, whose home was lost with the lease, or its lease has run out on the way. An ack of an older epoch
-// must be refused, which Settled checks.
+// must be refused unless it is late, which Settled checks.
 func (d Delivery) overtakenBy(other Delivery) bool {
 	return d.epoch != 0 && d.epoch < other.epoch ||
 		d.epoch == other.epoch && d.lease < other.lease && time.Now().After(d.until)
@@ -191,7 +201,7 @@ type Turn struct {
 // Received notes a delivery, before anything is done about it. The lease counts from leasedAt.
 func (a *Account) Received(d *client.Delivery, leasedAt time.Time) Turn {
 	return a.Got(d.Body, place(d.Partition, d.Address), Delivery{attempt: d.Attempt, epoch: rig.EpochOf(d.Receipt),
-		lease: rig.LeaseOf(d.Receipt), round: d.Round, until: leasedAt.Add(d.Lease)})
+		lease: rig.LeaseOf(d.Receipt), round: d.Round, until: leasedAt.Add(d.Lease), firstHanded: d.FirstDelivered})
 }
 
 // place makes an address unique among the partitions of a queue.
@@ -218,11 +228,12 @@ func (a *Account) Got(body []byte, address uint64, now Delivery) Turn {
 	}
 	if n := len(e.delivered); n > 0 {
 		before := e.delivered[n-1]
-		now.needless = before.end == Acked && !now.overtakenBy(before)
+		now.needless = before.end == Acked && !now.overtakenBy(before) && !now.crosses(before, e.delivered)
 	}
 	least := uint32(1)
 	for _, before := range e.delivered {
-		if now.overtakenBy(before) || before.round < now.round && before.end != Acked {
+		if now.overtakenBy(before) || now.crosses(before, e.delivered) ||
+			before.round < now.round && before.end != Acked {
 			continue
 		}
 		if before.epoch != 0 && before.epoch == now.epoch && !before.asked && time.Now().Before(before.until) {
@@ -260,7 +271,14 @@ func (a *Account) Settling(n Turn) {
 }
 
 // Settled notes how the settling of a delivery has ended. The consumer has asked for the ending want.
-func (a *Account) Settled(n Turn, want Ending, err *code.Error) {
+func (a *Account) Settled(n Turn, want Ending, err *code.Error) { a.settled(n, want, err, false) }
+
+// SettledByConsume is Settled for client.Consume. Its acks are late, so they also count after another delivery.
+func (a *Account) SettledByConsume(n Turn, want Ending, err *code.Error) {
+	a.settled(n, want, err, true)
+}
+
+func (a *Account) settled(n Turn, want Ending, err *code.Error, late bool) {
 	if n.id == 0 {
 		return
 	}
@@ -277,8 +295,11 @@ func (a *Account) Settled(n Turn, want Ending, err *code.Error) {
 	ds := a.entries[n.id].delivered
 	if end == Acked {
 		a.acked++
+		if late {
+			ds[n.nth].lateAck = time.Now()
+		}
 		for _, d := range ds {
-			if d.epoch > ds[n.nth].epoch && ds[n.nth].epoch != 0 {
+			if !late && d.epoch > ds[n.nth].epoch && ds[n.nth].epoch != 0 {
 				a.problemLocked("message %d: the ack of epoch %d was answered OK after a delivery under epoch %d", n.id,
 					ds[n.nth].epoch, d.epoch)
 			}

@@ -21,6 +21,10 @@ func TestAccountFindsBreaches(t *testing.T) {
 	under := func(a *Account, epoch uint64) Turn {
 		return a.Got(body, 7, Delivery{attempt: 1, epoch: epoch, until: time.Now().Add(time.Hour)})
 	}
+	// handed is a delivery of a second epoch, which its home made at that distance from now.
+	handed := func(a *Account, offset time.Duration) Turn {
+		return a.Got(body, 7, Delivery{attempt: 1, epoch: 2, firstHanded: time.Now().Add(offset)})
+	}
 	none := &code.Error{Code: code.StaleOwner, Effect: code.EffectNone}
 	for name, tc := range map[string]struct {
 		do   func(a *Account)
@@ -45,6 +49,31 @@ func TestAccountFindsBreaches(t *testing.T) {
 			a.Settled(first, Acked, nil)
 			require.Equal(t, 1, a.Totals().explained)
 		}, ""},
+		"good when a late ack crosses a delivery": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			a.SettledByConsume(under(a, 1), Acked, nil)
+			handed(a, -time.Minute)
+			require.Equal(t, 1, a.Totals().explained)
+		}, ""},
+		"good when a late ack follows a delivery": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			first := under(a, 1)
+			handed(a, 0)
+			a.SettledByConsume(first, Acked, nil)
+		}, ""},
+		"handed out after a late ack": {func(a *Account) {
+			a.SettledByConsume(under(a, 1), Acked, nil)
+			handed(a, time.Minute)
+		}, "received again after its ack"},
+		"handed out again after crossing a late ack": {func(a *Account) {
+			a.SettledByConsume(under(a, 1), Acked, nil)
+			handed(a, -time.Minute)
+			handed(a, -time.Minute)
+		}, "received again after its ack"},
+		"a delivery crosses an ack that is not late": {func(a *Account) {
+			a.Settled(under(a, 1), Acked, nil)
+			handed(a, -time.Minute)
+		}, "received again after its ack"},
 		"lost": {func(a *Account) { a.Answered(1, client.Published{Address: 7}) }, "is lost"},
 		"received, not acked": {func(a *Account) { a.Answered(1, client.Published{Address: 7}); deliver(a, 7, 1) },
 			"is lost"},

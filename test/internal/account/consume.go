@@ -118,6 +118,6 @@ func (l *loop) settled(d *client.Delivery, s client.Settled) {
 	case s.Err == nil && s.Already && l.a.settledLater(as.turn):
 		l.a.Settled(as.turn, AckRefused, nil) // An ack across homes of a finished message is OK, and changes nothing.
 	default:
-		l.a.Settled(as.turn, as.want, s.Err)
+		l.a.SettledByConsume(as.turn, as.want, s.Err)
 	}
 }
