@@ -38,6 +38,10 @@ func TestGuides(t *testing.T) {
 	pages = slices.DeleteFunc(pages, func(page string) bool { return page == "../../docs/use/sqs.md" })
 	// The files of this page are a module of their own, so test/library runs them.
 	pages = slices.DeleteFunc(pages, func(page string) bool { return page == "../../docs/use/test-a-worker.md" })
+	// The programs of these pages need no command, and test/examples and the packages' own tests run them.
+	pages = slices.DeleteFunc(pages, func(page string) bool {
+		return page == "../../docs/use/python.md" || page == "../../docs/use/typescript.md"
+	})
 	// The README is for who has nothing yet: it builds the program, and speaks to the port of `tierq dev`.
 	here := strings.NewReplacer("go build -o tierq ./cmd/tierq", "cp "+tierq+" tierq",
 		"localhost:7188", addrs[0], "localhost:2112", freeport.For(t), "curl -s ", "curl -sSf ")
