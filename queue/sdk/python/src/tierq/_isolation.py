@@ -2,11 +2,13 @@
 
 A job starts with a copy of the caller's context variables, and threads are reused. The layers here replace the mutable
 state that libraries keep in those places. A layer is used only if the application has imported its library.
+This module has no import statement for such a library, so a type checker needs none of them to read the package.
 """
 
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib import import_module
 
 from ._job import Job
 from ._middleware import Layer
@@ -20,20 +22,15 @@ def detect(has_app_context: bool) -> list[Layer]:
     if "opentelemetry.trace" in sys.modules:
         layers.append(_no_current_span)
     if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
-        from .django._connections import Connections
-
-        layers.append(Connections)
+        layers.append(import_module("tierq.django._connections").Connections)
     if not has_app_context and "flask" in sys.modules and sys.modules["flask"].has_app_context():
-        from .flask import _like_the_current_context
-
-        layers.append(_like_the_current_context())
+        layers.append(import_module("tierq.flask")._like_the_current_context())
     return layers
 
 
 @contextmanager
 def _sentry_scope(job: Job) -> Iterator[None]:
-    import sentry_sdk
-
+    sentry_sdk = sys.modules["sentry_sdk"]
     with sentry_sdk.isolation_scope() as scope:
         scope.clear_breadcrumbs()
         scope.set_new_propagation_context()
@@ -48,8 +45,7 @@ def _sentry_scope(job: Job) -> Iterator[None]:
 
 @contextmanager
 def _no_current_span(_: Job) -> Iterator[None]:
-    from opentelemetry import context, trace
-
+    context, trace = sys.modules["opentelemetry.context"], sys.modules["opentelemetry.trace"]
     token = context.attach(trace.set_span_in_context(trace.INVALID_SPAN))
     try:
         yield
