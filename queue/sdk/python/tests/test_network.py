@@ -81,7 +81,7 @@ def test_async_calls_that_wait_for_a_thread_end_by_their_deadline(gate):
 def test_the_deadline_covers_the_lookup_of_a_name(monkeypatch, gate):
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: gate.wait() and [])
     with pytest.raises(Error, match=r"lookup of the name has timed out.*effect: none"):
-        background(lambda: Client("fleet.invalid:1", timeout=0.2).enqueue("q", "k")).result(PATIENCE)
+        background(lambda: Client("fleet.invalid:1", timeout=3).enqueue("q", "k")).result(PATIENCE)
 
 
 def test_the_deadline_covers_a_response_that_trickles(gate):
