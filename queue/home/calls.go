@@ -369,6 +369,16 @@ func (g *group) beginDead(ctx context.Context, addresses []queue.Address, n int,
 		g.fault(err)
 		return nil, nil, code.New(code.Internal, "reading the dead letters of group %q", g.info.Name)
 	}
+	if l := g.led; slices.ContainsFunc(found, l.isBeingBuried) {
+		// The caller can see a dead letter before this home has the response to the command that made it.
+		err := g.awaitOr(ctx, true, func() (bool, error) {
+			return g.led != l || !slices.ContainsFunc(found, l.isBeingBuried), nil
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		return g.beginDead(ctx, addresses, n, redrive)
+	}
 	if redrive {
 		if err := g.mayRedrive(found); err != nil {
 			return nil, nil, err

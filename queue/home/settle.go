@@ -167,6 +167,12 @@ func (l *Ledger) reject(r Receipt, item RejectItem, by ref, now time.Duration, s
 	return 0
 }
 
+// isBeingBuried says whether the command that has made a dead letter is still unresolved.
+func (l *Ledger) isBeingBuried(d queue.DeadLetter) bool {
+	e := l.tracked[d.Address]
+	return d.DeadAt != 0 && e != nil && e.exp != nil && e.exp.expire.Kind == queue.ExpireDead
+}
+
 // deadOp begins a redrive or purge of a dead letter; false when something is under way for it already.
 func (l *Ledger) deadOp(d *queue.DeadLetter, redrive bool, by ref, now time.Duration) bool {
 	if l.tracked[d.Address] != nil {

@@ -413,3 +413,30 @@ func TestSilentDeathBesideTheOutbox(t *testing.T) {
 		})
 	}
 }
+
+// Counts and listings show a dead letter as soon as it is applied, which may be before the home has the response.
+func TestRedriveAndPurgeWaitForTheResponseToTheBurial(t *testing.T) {
+	calls := map[string]func(*Keeper, context.Context, string, []queue.Address, int) ([]DeadResult, error){
+		"redrive": (*Keeper).Redrive, "purge": (*Keeper).PurgeDead,
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+				a := r.replicas[0]
+				id := serving(t, r, queue.GroupConfig{}, 1)
+				d := get(t, k, ReceiveRequest{})[0]
+				a.setFate(func(queue.Command) fate { return fateSilent })
+				_, err := k.Reject(within(100*time.Millisecond), "g", []RejectItem{{Receipt: d.Receipt}})
+				require.NoError(t, err)
+				dead, _, _ := a.state.DeadLetters(id, 0, 10, false)
+				require.Len(t, dead, 1)
+
+				a.setFate(nil)
+				res, err := call(k, within(5*time.Second), "g", nil, 10)
+				require.NoError(t, err)
+				require.Len(t, res, 1)
+				require.Equal(t, code.OK, res[0].Code)
+			})
+		})
+	}
+}
