@@ -25,7 +25,7 @@ func testCancelJob(t *testing.T) {
 		{"states", testCancelInEveryState}, {"groups", testCancelInSeveralGroups}, {"no group", testCancelInNoGroup},
 		{"key order", testCancelKeepsKeyOrder}, {"moved", testCancelFollowsMoves},
 		{"new queue", testCancelSparesANewQueue}, {"refusals", testCancelRefusals},
-		{"host down", testCancelWithoutTheHome},
+		{"backup", testCancelDuringABackup}, {"host down", testCancelWithoutTheHome},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			f := *shared
@@ -180,6 +180,27 @@ func testCancelFollowsMoves(f *partitionFleet) {
 	require.NoError(f, f.c.DeleteGroup(f.ctx, "mail", "g"))
 	require.NoError(f, f.c.DeleteQueue(f.ctx, "failed"))
 	f.cancels(lost, false, client.JobFinished)
+}
+
+// A backup keeps dead letters out of their dead-letter queue for as long as it runs.
+func testCancelDuringABackup(f *partitionFleet) {
+	f.queue("saved-failed", 1, nil)
+	f.queueWithGroup("saved", 1, &tierqv1.GroupConfig{DeadLetterQueue: "saved-failed"})
+	hold := &tierqv1.HoldLettersRequest{Id: 7, HeldQueues: []string{"saved"}}
+	_, err := f.c.HoldLetters(f.ctx, hold)
+	require.NoError(f, err)
+	var ids []string
+	for range 2 {
+		ids = append(ids, f.enqueue("saved", client.Message{}))
+		f.settleNext("saved", "reject?reason=bad", "")
+	}
+	f.cancelsOnce(ids[0])
+	f.cancelsOnce(f.enqueue("saved", client.Message{}))
+
+	hold.End = true
+	_, err = f.c.HoldLetters(f.ctx, hold)
+	require.NoError(f, err)
+	require.Equal(f, "saved-failed/0/1", f.awaitJob(ids[1], "saved-failed").Id)
 }
 
 // The new queue's first job has moved on, so only the job's key tells it from the old one.
