@@ -447,6 +447,8 @@ func golden() map[string][]byte {
 		"end-hold":        Encode(&EndHold{3, 7}),
 		"view-holds":      EncodeView(goldenHolds(v)),
 		"record-backup":   Encode(&RecordBackup{1_800_000_000_000}),
+		"set-standby":     Encode(&SetStandby{2, true}),
+		"view-standby":    EncodeView(goldenStandby(v)),
 		"view-backup":     EncodeView(goldenBackup(v)),
 		"create-saver":    Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "default", Roles: RoleBackup}}),
 		"view-redrives":   EncodeView(goldenRedrives(v)),

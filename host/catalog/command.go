@@ -11,7 +11,7 @@ import (
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
 // *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair,
 // *StartRedrive, *ReportRedrives, *PutHold, *EndHold, *RecordBackup, *StartMessageMove, *ReportMessageMove,
-// *CancelMessageMove.
+// *CancelMessageMove, *SetStandby.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -72,6 +72,8 @@ const (
 	tagStartMessageMove  = 54
 	tagReportMessageMove = 55
 	tagCancelMessageMove = 56
+
+	tagSetStandby = 57
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -251,6 +253,8 @@ func (d *decoder) command(tag uint8) Command {
 		return &ReportMessageMove{QueueID: d.u64(), ID: d.u64(), Progress: d.messageMoveProgress()}
 	case tagCancelMessageMove:
 		return &CancelMessageMove{QueueID: d.u64(), ID: d.u64()}
+	case tagSetStandby:
+		return &SetStandby{HostID: d.u64(), Standby: d.bool()}
 	case tagPutHold:
 		return &PutHold{Hold: d.hold()}
 	case tagEndHold:

@@ -32,6 +32,7 @@ func (d data) fork() data {
 	d.hostStates, d.removed = maps.Clone(d.hostStates), maps.Clone(d.removed)
 	d.moves, d.joinTokens, d.holds = maps.Clone(d.moves), maps.Clone(d.joinTokens), maps.Clone(d.holds)
 	d.load, d.holding = maps.Clone(d.load), maps.Clone(d.holding)
+	d.standbys = maps.Clone(d.standbys)
 
 	d.queues, d.placements, d.created = d.queues.fork(), d.placements.fork(), d.created.fork()
 	d.tenants, d.accessTokens = d.tenants.fork(), d.accessTokens.fork()

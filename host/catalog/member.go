@@ -244,6 +244,7 @@ func (s *State) removeHost(c *RemoveHost, r *Result) (bool, *refusal) {
 		delete(s.d.hostStates, c.HostID)
 		delete(s.d.incarnations, c.HostID)
 		delete(s.d.repairs, c.HostID)
+		delete(s.d.standbys, c.HostID)
 		s.d.removed[c.HostID] = true
 		s.d.forgetAll()
 		return true, nil

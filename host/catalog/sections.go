@@ -32,6 +32,7 @@ const (
 	sectionBackup       = 40
 	sectionMessageMoves = 41
 	sectionFormerOwners = 42
+	sectionStandbys     = 43
 )
 
 // section is one of them, encoded.
@@ -69,6 +70,7 @@ func (d *data) sections() []section {
 			encodeEach(e, all, e.messageMove)
 		})},
 		{sectionFormerOwners, d.encodedFormerOwners()},
+		{sectionStandbys, list(d.standbys, func(e *encoder, id uint64, _ bool) { e.u64(id) })},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -127,6 +129,8 @@ func (d *decoder) section(tag uint16, out *data) {
 		unlist(d, 9, out.hostStates, func() (uint64, HostState) { return d.u64(), HostState(d.u8()) })
 	case sectionRemoved:
 		unlist(d, 8, out.removed, func() (uint64, bool) { return d.u64(), true })
+	case sectionStandbys:
+		unlist(d, 8, out.standbys, func() (uint64, bool) { return d.u64(), true })
 	case sectionMoves:
 		unlist(d, moveBytes, out.moves, func() (uint64, Move) { m := d.move(); return m.Shard, m })
 	case sectionJoinTokens:

@@ -59,6 +59,7 @@ type data struct {
 	joinTokens   map[uint64]JoinToken
 	repairs      map[uint64]Repair // by host
 	holds        map[uint64]Hold
+	standbys     map[uint64]bool // by host
 
 	index
 	history history
@@ -78,6 +79,7 @@ func NewState() *State {
 		joinTokens:   make(map[uint64]JoinToken),
 		repairs:      make(map[uint64]Repair),
 		holds:        make(map[uint64]Hold),
+		standbys:     make(map[uint64]bool),
 		index:        index{load: make(map[uint64]int), holding: make(map[uint64]int)},
 	}}
 }
@@ -183,6 +185,8 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.reportMessageMove(c)
 	case *CancelMessageMove:
 		return s.cancelMessageMove(c)
+	case *SetStandby:
+		return s.setStandby(c, r)
 	case *PutHold:
 		return s.putHold(c)
 	case *EndHold:

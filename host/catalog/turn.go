@@ -23,7 +23,17 @@ func (p Placement) Turns(partitions int, mayLead func(Replica) bool) []Replica {
 // the shards take turns among different hosts, in a rhythm that a partition number or a shard id would follow. The turn
 // then goes to the host with the fewest of the queue's earlier partitions, and ties are scattered. That rule waits for
 // LevelForget, because hosts that disagreed would hand the lead back and forth.
+//
+// Replicas on standby hosts come last, and the turns go round among the others.
 func (v *View) Turns(shard uint64, mayLead func(Replica) bool) []Replica {
+	if !v.HasStandby() {
+		return v.turns(shard, mayLead)
+	}
+	return append(v.turns(shard, func(r Replica) bool { return mayLead(r) && !v.Standby(r.HostID) }),
+		v.turns(shard, func(r Replica) bool { return mayLead(r) && v.Standby(r.HostID) })...)
+}
+
+func (v *View) turns(shard uint64, mayLead func(Replica) bool) []Replica {
 	p := v.d.placements.at(shard)
 	q, _ := v.QueueOfShard(shard)
 	shards := v.AllShards(q)
@@ -32,8 +42,9 @@ func (v *View) Turns(shard uint64, mayLead func(Replica) bool) []Replica {
 		return turns
 	}
 	dealt := map[uint64]int{}
+	leads := func(r Replica) bool { return holdsMessages(r) && !v.Standby(r.HostID) }
 	for _, earlier := range shards[:max(slices.Index(shards, shard), 0)] {
-		if first := v.d.placements.at(earlier).deal(dealt, holdsMessages); len(first) > 0 {
+		if first := v.d.placements.at(earlier).deal(dealt, leads); len(first) > 0 {
 			dealt[first[0].HostID]++
 		}
 	}

@@ -43,6 +43,8 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 		return c.requireLevel(ctx, catalog.LevelRedrives, "redrives in the fleet")
 	case *catalog.StartMessageMove, *catalog.ReportMessageMove, *catalog.CancelMessageMove:
 		return c.requireLevel(ctx, catalog.LevelMessageMoves, "message moves")
+	case *catalog.SetStandby:
+		return c.requireLevel(ctx, catalog.LevelStandby, "standby hosts")
 	case *catalog.PutHold, *catalog.EndHold:
 		return c.requireLevel(ctx, catalog.LevelKeep, "holds for backups")
 	case *catalog.RecordBackup:
