@@ -145,6 +145,9 @@ func (h *RaftHost) startTasks() {
 	h.tasks.Go(h.crashes.Run)
 	h.tasks.Go(h.transport.Receiver.Run)
 	h.tasks.Go(h.storage.Disk.KeepReserve)
+	h.tasks.Go(func(ctx context.Context) {
+		h.storage.Disk.WatchStore(ctx, func() uint64 { s, _ := h.StoreHealth(); return s.DiskBytes })
+	})
 	h.tasks.Go(h.compactor.Run)
 	h.tasks.Go(func(ctx context.Context) { h.storage.Lineage.Run(ctx, h.storage.Cache, h.peers) })
 	h.tasks.Go(h.storage.FreeDamagedLogs)

@@ -23,6 +23,13 @@ func (h *RaftHost) SpaceIsShort(hostID uint64) bool {
 	return told && spare < h.cfg.LowSpaceBytes/2
 }
 
+// Headroom returns how many more bytes a host can use before it is filling up, and whether its disk is nearly full. The
+// number is negative for a host that is filling up. For a host that does not say, it is the greatest int64, or with a
+// nearly full disk the least.
+func (h *RaftHost) Headroom(hostID uint64) (bytes int64, low bool) {
+	return h.roster.Headroom(hostID), h.roster.IsLow(hostID)
+}
+
 // DiskReading reads the state of this host's disk, on a full host or a witness. It costs one statfs, and takes no lock
 // that a write or a sync holds. Safe for concurrent use, also after Close.
 func (h *RaftHost) DiskReading() DiskReading {

@@ -127,6 +127,19 @@ func (h *RaftHost) Startable(v *catalog.View, plan []catalog.Planned) []catalog.
 	return h.planner.Startable(v, plan)
 }
 
+// MoveBlocked says why a move under way cannot advance; "" if nothing is known against it.
+func (h *RaftHost) MoveBlocked(v *catalog.View, m catalog.Move) string {
+	return h.planner.Blocked(v, m)
+}
+
+// Rebalancing returns the moves that relieve hosts which are short of space, and that even out the replicas.
+func (h *RaftHost) Rebalancing(v *catalog.View) []catalog.Planned { return h.planner.Rebalancing(v) }
+
+// MayRelieve says whether Rebalancing could take replicas off a host that is short of space.
+func (h *RaftHost) MayRelieve(v *catalog.View, hostID uint64) bool {
+	return h.planner.MayRelieve(v, hostID)
+}
+
 // Vet returns a planned move unchanged, or blocked with a reason if a quarantine or a dispute forbids the move.
 func (h *RaftHost) Vet(m catalog.Planned) catalog.Planned { return h.standings.Vet(m) }
 

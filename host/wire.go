@@ -125,6 +125,7 @@ func newPeers(h *RaftHost, port net.Listener, certs *transport.Certificates) *pe
 		TLS:          h.cfg.TLS,
 		Cert:         certs.CheckHost,
 		SpareBytes:   h.storage.Disk.Spare,
+		Headroom:     h.storage.Disk.Headroom,
 		RepairAfter:  h.cfg.RepairAfter,
 		Standings:    func() []peer.StandingReport { return h.isolation.Reports() },
 		OnStandings:  func() { h.isolation.Wake() },

@@ -461,6 +461,9 @@ func golden() map[string][]byte {
 		"start-limited":   Encode(&StartTask{limitedTask()}),
 		"view-terms":      EncodeView(goldenTerms(v)),
 		"avoiding":        Encode(&Avoiding{[]uint64{2, 5}, &GrowQueue{Name: "q", ExpectedID: 4, Partitions: 3}}),
+		"avoiding-disks": Encode(&AvoidingDisks{
+			[]uint64{1}, []uint64{3, 4}, Avoiding{[]uint64{2}, &GrowQueue{Name: "q", ExpectedID: 4, Partitions: 3}},
+		}),
 	}
 }
 

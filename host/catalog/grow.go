@@ -132,7 +132,7 @@ func (d *decoder) growth() Growth {
 	return g
 }
 
-func (s *State) growQueue(c *GrowQueue, down downHosts, r *Result) (bool, *refusal) {
+func (s *State) growQueue(c *GrowQueue, avoid avoided, r *Result) (bool, *refusal) {
 	q, refused := s.find(c.Tenant, c.Name, c.ExpectedID)
 	if refused != nil {
 		return false, refused
@@ -166,7 +166,7 @@ func (s *State) growQueue(c *GrowQueue, down downHosts, r *Result) (bool, *refus
 	}
 	more := q
 	more.Options.Partitions = c.Partitions - have
-	placed, refused := s.place(more, down)
+	placed, refused := s.place(more, avoid)
 	if refused != nil {
 		return false, refused
 	}

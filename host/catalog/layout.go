@@ -157,7 +157,7 @@ func (s *State) mayHave(l Layout) *refusal {
 		return refuse(code.InvalidArgument,
 			"replicas: %d with %d witnesses is not a valid layout: use 3, 5, or 2 with 1 witness",
 			l.Replicas, l.Witnesses)
-	case s.choose(s.d.loads(), nil, int(l.Replicas), int(l.Witnesses)) == nil:
+	case s.d.newPlacer(s.d.loads(), anyHost).hostsFor(s.d.nextShard, l) == nil:
 		refused := s.tooFewHosts(l.Replicas, l.Witnesses)
 		if len(s.d.hostStates) > 0 {
 			refused.detail += fmt.Sprintf(", and %d of them are drained or lost", len(s.d.hostStates))

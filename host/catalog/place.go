@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -25,17 +24,21 @@ func (d *data) checkLayout(q Queue) *refusal {
 	return refuse(code.InvalidArgument, "the layout of %d replicas and %d witnesses is not one of: replicas 3 or 5 without witness, replicas 2 with 1 witness", replicas, witnesses)
 }
 
-// place chooses hosts for each partition of a queue: distinct failure domains, hosts that are up first, then the least
-// loaded, ties by id. Each partition sees the load of the ones before it. Nothing is changed.
-func (s *State) place(q Queue, down downHosts) ([][]Replica, *refusal) {
-	load := s.d.loads()
+// place chooses hosts for each partition of a queue. Each partition sees the load of the ones before it. Nothing is
+// changed.
+func (s *State) place(q Queue, avoid avoided) ([][]Replica, *refusal) {
+	pl := s.d.newPlacer(s.d.loads(), avoid.health())
 	placed := make([][]Replica, q.Options.Partitions)
 	for i := range placed {
-		hosts := s.choose(load, down, int(q.Replicas), int(q.Witnesses))
+		shard := s.d.nextShard + uint64(i)
+		hosts := pl.hostsFor(shard, q.Layout())
 		if hosts == nil {
 			return nil, s.noPlacement(q)
 		}
-		if refused := down.mayElect(hosts); refused != nil {
+		if avoid.mayElect(hosts) != nil && len(avoid.full) > 0 { // A full disk is better than no quorum.
+			hosts = s.d.newPlacer(pl.load, avoided{down: avoid.down}.health()).hostsFor(shard, q.Layout())
+		}
+		if refused := avoid.mayElect(hosts); refused != nil {
 			return nil, refused
 		}
 		placed[i] = make([]Replica, len(hosts))
@@ -45,7 +48,7 @@ func (s *State) place(q Queue, down downHosts) ([][]Replica, *refusal) {
 				birth = BirthWitness
 			}
 			placed[i][n] = Replica{ID: queue.ReplicaID(n + 1), HostID: h.ID, Birth: birth}
-			load[h.ID]++
+			pl.load[h.ID]++
 		}
 	}
 	return placed, nil
@@ -54,59 +57,49 @@ func (s *State) place(q Queue, down downHosts) ([][]Replica, *refusal) {
 // loads returns a copy of the hosts' loads, which the caller may change.
 func (d *data) loads() map[uint64]int { return maps.Clone(d.load) }
 
-// choose returns full hosts and then witness hosts, all in distinct failure domains, or nil. A witness is chosen first, as there are
-// few hosts for it: taking full hosts first could use up its domain. The full hosts come in the order of their ids, turned so
-// that the least loaded is first. A second copy counts for more than a witness that is up.
-func (s *State) choose(load map[uint64]int, down downHosts, full, witnesses int) (best []Host) {
-	if full == 1 {
-		return s.singleHost(load)
+// hostsFor returns the full hosts and then the witness host of a new partition, or nil. A witness is chosen first, as
+// there are few hosts for it: taking full hosts first could use up its domain. A second copy counts for more than a
+// witness that is up.
+func (pl *placer) hostsFor(shard uint64, l Layout) (best []candidate) {
+	s := vacancy{Placement: Placement{Shard: shard}, role: HostFull, fullReplicas: l.Replicas}
+	if l.Replicas == 1 {
+		return pl.singleHost(s)
 	}
-	if witnesses == 0 {
-		return s.distinct(load, down, HostFull, full, nil)
+	if l.Witnesses == 0 {
+		return pl.fullHostsFor(s)
 	}
-	for _, w := range s.candidates(load, down, HostWitness) {
-		hosts := s.distinct(load, down, HostFull, full, map[string]bool{w.failureDomain(): true})
-		if hosts != nil && down.among(hosts...) == 0 {
-			return append(hosts, w)
-		}
-		if hosts != nil && (best == nil || down.among(hosts...) < down.among(best[:full]...)) {
+	for _, w := range pl.ranked(vacancy{Placement: s.Placement, role: HostWitness}, lacksRoom) {
+		s.Replicas = []Replica{{ID: 1, HostID: w.ID}}
+		hosts := pl.fullHostsFor(s)
+		if hosts != nil && (best == nil || obstacles(hosts) < obstacles(best[:l.Replicas])) {
 			best = append(hosts, w)
+		}
+		if hosts != nil && obstacles(hosts) == 0 {
+			break
 		}
 	}
 	return best
 }
 
-// distinct returns the n best hosts of a role in distinct domains outside used, or nil if there are fewer.
-func (s *State) distinct(load map[uint64]int, down downHosts, role HostRole, n int, used map[string]bool) []Host {
-	used = maps.Clone(used)
-	if used == nil {
-		used = make(map[string]bool)
-	}
-	var hosts []Host
-	for _, h := range s.candidates(load, down, role) {
-		if domain := h.failureDomain(); !used[domain] && len(hosts) < n {
-			used[domain] = true
-			hosts = append(hosts, h)
+// fullHostsFor returns the best hosts for the full replicas of a new partition, or nil if there are too few.
+func (pl *placer) fullHostsFor(s vacancy) (hosts []candidate) {
+	for range s.fullReplicas {
+		all := pl.candidates(s, lacksRoom)
+		if len(all) == 0 {
+			return nil
 		}
-	}
-	if len(hosts) < n {
-		return nil
+		best := slices.MinFunc(all, candidate.compare)
+		hosts = append(hosts, best)
+		s.Replicas = append(s.Replicas, Replica{ID: queue.ReplicaID(len(s.Replicas) + 1), HostID: best.ID})
 	}
 	return hosts
 }
 
-// candidates returns the hosts of a role that can take another replica, best first.
-func (s *State) candidates(load map[uint64]int, down downHosts, role HostRole) []Host {
-	var hosts []Host
-	for _, h := range s.d.hosts {
-		if h.Role == role && s.d.hostStates[h.ID] == HostActive && load[h.ID] < s.d.maxLoad() {
-			hosts = append(hosts, h)
-		}
+func obstacles(hosts []candidate) (sum int) {
+	for _, h := range hosts {
+		sum += int(h.obstacle)
 	}
-	slices.SortFunc(hosts, func(a, b Host) int {
-		return cmp.Or(down.among(a)-down.among(b), cmp.Compare(load[a.ID], load[b.ID]), cmp.Compare(a.ID, b.ID))
-	})
-	return hosts
+	return sum
 }
 
 // noPlacement refuses a queue that the fleet's hosts cannot hold.

@@ -88,20 +88,6 @@ func (v *View) Evacuation(alive func(hostID uint64) bool) []Planned {
 	return v.EvacuationOf(slices.Sorted(slices.Values(shards)), Health{Takes: alive})
 }
 
-// Health is what a plan must know of the running fleet.
-type Health struct {
-	// Takes says whether a host can be given a replica now.
-	Takes func(hostID uint64) bool
-	// Fits, unless nil, says whether a host has the room for a replica of a shard.
-	Fits func(shard, hostID uint64) bool
-	// Sound, unless nil, says whether a replica's host is up, and nothing is known against the replica.
-	Sound func(shard uint64, r Replica) bool
-}
-
-func (h Health) fits(shard, hostID uint64) bool { return h.Fits == nil || h.Fits(shard, hostID) }
-
-func (h Health) sound(shard uint64, r Replica) bool { return h.Sound == nil || h.Sound(shard, r) }
-
 // Need is a reason for which a queue's shard needs a move.
 type Need int
 
@@ -137,43 +123,63 @@ func (v *View) Needing(n Need, from uint64, limit int) (shards []uint64) {
 // EvacuationOf is Evacuation for some of the shards, and also plans the repairs that are due. Of the shards that miss a
 // replica, those with the fewest copies come first. Otherwise the shards keep their order.
 func (v *View) EvacuationOf(shards []uint64, h Health) []Planned {
-	load := v.settledLoad()
+	pl := v.placer(h)
 	var missing, draining []Planned
 	copies := map[uint64]int{}
 	for _, shard := range shards {
 		p := v.d.placements.at(shard)
-		r, why := v.d.leaver(p)
+		_, why := v.d.leaver(p)
 		switch _, moves := v.d.moves[shard]; {
 		case moves || shard == ShardID || p.Deleted || why == "":
 		case why == "draining":
-			draining = append(draining, v.evacuate(load, p, r, why, h))
+			draining = append(draining, v.evacuateAny(pl, p))
 		default:
-			missing, copies[shard] = append(missing, v.evacuate(load, p, r, why, h)), v.d.copies(p)
+			missing, copies[shard] = append(missing, v.evacuateAny(pl, p)), v.d.copies(p)
 		}
 	}
 	slices.SortStableFunc(missing, func(a, b Planned) int { return copies[a.Shard] - copies[b.Shard] })
 	return append(missing, draining...)
 }
 
+// evacuateAny plans the move of the most urgent replica of a shard that must leave its host and has somewhere to go. If
+// none has, the plan says why the most urgent one cannot go. So a lost witness without a spare does not keep a full
+// replica from its repair.
+func (v *View) evacuateAny(pl *placer, p Placement) (first Planned) {
+	leavers := slices.DeleteFunc(p.Seats(), func(r Replica) bool { return v.d.whyLeave(r) == "" })
+	slices.SortStableFunc(leavers, func(a, b Replica) int { return urgency(v.d.whyLeave(a)) - urgency(v.d.whyLeave(b)) })
+	for i, r := range leavers {
+		m := v.evacuate(pl, p, r, v.d.whyLeave(r))
+		if m.Possible() {
+			return m
+		}
+		if i == 0 {
+			first = m
+		}
+	}
+	return first
+}
+
 // evacuate plans the move of a replica that must leave its host. A replica that the layout does not need any more gets
 // no successor of its role, if the shard can change its layout now.
-func (v *View) evacuate(load map[uint64]int, p Placement, r Replica, why string, h Health) Planned {
+func (v *View) evacuate(pl *placer, p Placement, r Replica, why string) Planned {
 	m := Planned{Shard: p.Shard, From: r.ID, FromHost: r.HostID, Why: why}
 	q, _ := v.QueueByID(p.QueueID)
 	role := roleOf(r.Birth)
 	var unshed string
 	if p.shape(Move{}).of(role) > q.Layout().of(role) {
-		if v.shed(load, p, &m, q.Layout(), h); m.Possible() {
+		if pl.shed(p, &m, q.Layout()); m.Possible() {
 			return m
 		}
 		if unshed = m.Reason; why == "draining" {
 			return m // No copy is missing, so nothing is copied that would have to leave again.
 		}
 	}
-	if v.choose(load, p, &m, role, h); m.ToHost != 0 {
+	s := pl.vacancy(p, role, r.ID)
+	s.urgent = why != "draining"
+	if pl.choose(s, &m); m.ToHost != 0 {
 		return m
 	}
-	if m.Reason = cmp.Or(unshed, m.Reason); v.mayRebuild(p, r, h.Takes) {
+	if m.Reason = cmp.Or(unshed, m.Reason); v.mayRebuild(p, r, pl.health.Takes) {
 		m.ToHost, m.Reason, m.Rebuild = r.HostID, "", true
 	}
 	return m
@@ -221,115 +227,4 @@ func (d *data) leaver(p Placement) (first Replica, why string) {
 		}
 	}
 	return first, why
-}
-
-// choose names the best host of a role for a planned move, or why there is none, and counts it into load.
-func (v *View) choose(load map[uint64]int, p Placement, m *Planned, role HostRole, health Health) {
-	from, cramped := Replica{ID: m.From, Birth: birthOn(role)}, uint64(0)
-	best, seen := uint64(0), 0
-	for _, h := range v.Hosts() {
-		if h.Role != role || h.ID == m.FromHost {
-			continue
-		}
-		seen++
-		switch refused := v.d.mayTake(load, p, from, h.ID); {
-		case slices.ContainsFunc(p.Seats(), func(r Replica) bool { return r.HostID == h.ID }):
-			m.Reason = fmt.Sprintf("host %d holds a replica of the shard: let another %v host join", h.ID, role)
-		case refused != nil:
-			m.Reason = refused.detail
-		case !health.fits(p.Shard, h.ID):
-			cramped = h.ID
-		case !health.Takes(h.ID):
-			m.Reason = fmt.Sprintf("host %d is not heard of", h.ID)
-		case best == 0 || load[h.ID] < load[best]:
-			best = h.ID
-		}
-	}
-	switch {
-	case best != 0:
-		m.ToHost, m.Reason = best, ""
-		load[best]++
-		load[m.FromHost]--
-	case cramped != 0:
-		m.Reason = fmt.Sprintf("host %d has no room for twice the partition's size: add space, or a host", cramped)
-	case seen != 1:
-		m.Reason = fmt.Sprintf("none of %d other %v hosts can take it: each is drained, not heard of, or holds or shares a failure domain with a replica of the shard: let another %v host join", seen, role, role)
-	}
-}
-
-// Rebalance plans moves that even the load out among the hosts of each role, which are active and alive: from the one with the most to the
-// one with the least, until they differ by at most one or no replica can move.
-func (v *View) Rebalance(alive func(hostID uint64) bool) []Planned {
-	load := v.settledLoad()
-	moved := make(map[uint64]bool)
-	for shard := range v.d.moves {
-		moved[shard] = true
-	}
-	var out []Planned
-	searched := make(map[[2]uint64]uint64)
-	for _, role := range []HostRole{HostFull, HostWitness} {
-		for {
-			m, ok := v.evener(load, role, moved, searched, alive)
-			if !ok {
-				break
-			}
-			moved[m.Shard] = true
-			load[m.FromHost]--
-			load[m.ToHost]++
-			out = append(out, m)
-		}
-	}
-	return out
-}
-
-// evener finds one move from a host with more to one with at least two fewer.
-func (v *View) evener(
-	load map[uint64]int, role HostRole, moved map[uint64]bool, searched map[[2]uint64]uint64, alive func(uint64) bool,
-) (Planned, bool) {
-	var hosts []uint64
-	for _, h := range v.Hosts() {
-		if h.Role == role && v.d.hostStates[h.ID] == HostActive && alive(h.ID) {
-			hosts = append(hosts, h.ID)
-		}
-	}
-	slices.SortStableFunc(hosts, func(a, b uint64) int { return cmp.Compare(load[a], load[b]) })
-	for _, from := range slices.Backward(hosts) {
-		for _, to := range hosts {
-			if load[from]-load[to] < 2 {
-				break
-			}
-			if m, ok := v.movable(load, from, to, moved, searched); ok {
-				return m, true
-			}
-		}
-	}
-	return Planned{}, false
-}
-
-// movable finds a replica that can move from a host to another one. The catalog itself is not moved for balance.
-// searched has the shard at which the last search between two hosts has ended.
-func (v *View) movable(
-	load map[uint64]int, from, to uint64, moved map[uint64]bool, searched map[[2]uint64]uint64,
-) (Planned, bool) {
-	for shard, p := range v.d.placements.from(searched[[2]uint64{from, to}]) {
-		searched[[2]uint64{from, to}] = shard
-		r, ok := p.OnHost(from)
-		if !ok || p.Deleted || shard == ShardID || moved[shard] || r.State != ReplicaStarted || !r.Votes() || v.incomplete(p) {
-			continue
-		}
-		if voters, _ := p.Voters(); voters < 3 {
-			continue // The shards of a single host stay together until they are replicated.
-		}
-		if v.d.mayTake(load, p, r, to) == nil {
-			return Planned{Shard: shard, From: r.ID, FromHost: from, ToHost: to, Why: "balance"}, true
-		}
-	}
-	return Planned{}, false
-}
-
-// incomplete says whether a replica of a shard is lost or has not started: such a shard is not moved for balance.
-func (v *View) incomplete(p Placement) bool {
-	return slices.ContainsFunc(p.Replicas, func(r Replica) bool {
-		return r.State == ReplicaLost || r.State == ReplicaPlanned || r.State == ReplicaStarted && !r.Votes()
-	})
 }

@@ -107,13 +107,13 @@ func (d *data) copies(p Placement) (n int) {
 
 // RepairOf plans the moves of at most limit shards with a replica on a host, as if that host's repair were due.
 func (v *View) RepairOf(hostID uint64, limit int, h Health) (plan []Planned) {
-	load := v.settledLoad()
+	pl := v.placer(h)
 	for shard, p := range v.d.placements.from(FirstQueueShard) {
 		i := slices.IndexFunc(p.Replicas, func(r Replica) bool { return r.HostID == hostID && !r.State.Gone() })
 		if _, moves := v.d.moves[shard]; i < 0 || moves || p.Deleted {
 			continue
 		}
-		if plan = append(plan, v.evacuate(load, p, p.Replicas[i], WhySilent, h)); len(plan) == limit {
+		if plan = append(plan, v.evacuate(pl, p, p.Replicas[i], WhySilent)); len(plan) == limit {
 			break
 		}
 	}

@@ -8,21 +8,35 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// MaxMoves bounds the moves that are under way in a fleet: each costs a copy of a whole state.
+// MaxMoves bounds the moves of large states that one host takes part in: each costs a copy of a whole state. The
+// catalog knows no sizes, so those who begin moves keep to that.
 const MaxMoves = 4
 
-// MaxSmallMoves takes the place of MaxMoves in a fleet of LevelCold with more than manyShards shards. The catalog knows
-// no sizes, so those who begin moves keep the large states to MaxMoves.
+// MaxSmallMoves takes the place of MaxMoves for small states, in a fleet of LevelCold with more than manyShards shards.
 const (
 	MaxSmallMoves = 64
 	manyShards    = 256
 )
 
-func (d *data) maxMoves() int {
+// MaxFleetMoves bounds the moves that the catalog keeps at LevelMessageMoves, also those that cannot advance. Below
+// that level the whole fleet has the bound of one host.
+const MaxFleetMoves = 1024
+
+// MovesPerHost returns how many moves of any size one host may take part in.
+func (v *View) MovesPerHost() int { return v.d.movesPerHost() }
+
+func (d *data) movesPerHost() int {
 	if d.reached(LevelCold) && d.shards > manyShards {
 		return MaxSmallMoves
 	}
 	return MaxMoves
+}
+
+func (d *data) maxMoves() int {
+	if d.reached(LevelMessageMoves) {
+		return MaxFleetMoves
+	}
+	return d.movesPerHost()
 }
 
 // FreeMoves returns how many further moves the catalog would take.
@@ -118,7 +132,7 @@ const (
 )
 
 // StartMove begins a move. From is the replica that leaves; the new one gets the next replica id, and the birth role that it keeps for ever:
-// non-voting for a full replica, else witness. A shard that is being moved, or a fleet with MaxMoves under way, refuses it.
+// non-voting for a full replica, else witness. A shard that is being moved, or a fleet without FreeMoves, refuses it.
 // At LevelLayouts ToHost may have the other role, if the queue's layout asks for that exchange.
 type StartMove struct {
 	Shard  uint64
@@ -194,35 +208,6 @@ func (s *State) startMove(c *StartMove) (bool, *refusal) {
 	return true, nil
 }
 
-// mayTake says whether a host can take the place of a replica: it has the role, is active, has room, has nothing of the shard, and shares no
-// failure domain with a replica that stays. load is what each host has.
-func (d *data) mayTake(load map[uint64]int, p Placement, from Replica, hostID uint64) *refusal {
-	h, ok := d.hosts[hostID]
-	if !ok {
-		return unknownHost(hostID)
-	}
-	if h.Role != roleOf(from.Birth) {
-		return refuse(code.InvalidArgument, "host %d is a %v host, which cannot take the place of replica %d of shard %d", hostID, h.Role, from.ID, p.Shard)
-	}
-	if state := d.hostStates[hostID]; state != HostActive {
-		return refuse(code.NoPlacement, "host %d is %v", hostID, state)
-	}
-	for _, r := range p.Replicas {
-		switch other, known := d.hosts[r.HostID]; {
-		case r.State == ReplicaRemoved:
-		case r.HostID == hostID:
-			return refuse(code.NoPlacement, "host %d has, or had, a replica of shard %d whose data are not removed yet", hostID, p.Shard)
-		case r.State == ReplicaRetired || r.ID == from.ID || !known:
-		case other.failureDomain() == h.failureDomain():
-			return refuse(code.NoPlacement, "host %d is in one failure domain with host %d, which has a replica of shard %d", hostID, r.HostID, p.Shard)
-		}
-	}
-	if load[hostID] >= d.maxLoad() {
-		return refuse(code.NoPlacement, "host %d has %d replicas", hostID, d.maxLoad())
-	}
-	return nil
-}
-
 // roleOf returns the role of the hosts on which a replica of a birth lives.
 func roleOf(b Birth) HostRole {
 	if b == BirthWitness {
@@ -268,7 +253,8 @@ func (s *State) reportMove(c *MoveReport) (bool, *refusal) {
 			return false, refuse(code.MutationFenced, "the move of shard %d is at %v", c.Shard, m.Step)
 		}
 		if p.Rebuilds(m) {
-			if to, _ := p.Replica(m.To); to.State != ReplicaLost {
+			to, _ := p.Replica(m.To)
+			if repaired := s.d.reached(LevelMessageMoves) && s.d.repairs[to.HostID].Due; to.State != ReplicaLost && !repaired {
 				return false, refuse(code.MutationFenced, "replica %d of shard %d is not lost, and the one before it is gone", m.To, c.Shard)
 			}
 			s.forfeit(m)
@@ -322,7 +308,7 @@ func (s *State) endMove(m Move) {
 
 // checkMoves checks invariant 5.
 func (s *State) checkMoves() error {
-	if n := len(s.d.moves); n > MaxSmallMoves || n > MaxMoves && !s.d.reached(LevelCold) {
+	if n := len(s.d.moves); n > max(s.d.maxMoves(), MaxSmallMoves) || n > MaxMoves && !s.d.reached(LevelCold) {
 		return fmt.Errorf("invariant 5: %d moves", len(s.d.moves))
 	}
 	for shard, m := range s.d.moves {

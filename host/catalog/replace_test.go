@@ -111,7 +111,8 @@ func TestMovesAreBounded(t *testing.T) {
 	for _, c := range []struct {
 		level         uint32
 		queues, moves int
-	}{{1, manyShards, MaxMoves}, {LevelCold, MaxMoves + 1, MaxMoves}, {LevelCold, manyShards, MaxSmallMoves}} {
+	}{{1, manyShards, MaxMoves}, {LevelCold, MaxMoves + 1, MaxMoves}, {LevelCold, manyShards, MaxSmallMoves},
+		{LevelMessageMoves, MaxFleetMoves + 1, MaxFleetMoves}} {
 		s := fleet(t, HostFull, HostFull, HostFull, HostFull)
 		s.d.level = c.level
 		var shards []uint64

@@ -16,29 +16,29 @@ const WhyLayout = "layout"
 //
 //	2 + 1 ◄─ exchange ─► 3 ◄─ one voter at a time ─► 4 ◄─► 5
 func (v *View) ReshapingOf(shards []uint64, h Health) (plan []Planned) {
-	load := v.settledLoad()
+	pl := v.placer(h)
 	seats := map[uint64]int{}
 	for _, shard := range shards {
 		p := v.d.placements.at(shard)
 		q, ok := v.QueueOfShard(shard)
 		// A lost replica is replaced first; EvacuationOf drops one that the layout does not need.
 		if _, moves := v.d.moves[shard]; ok && !moves && p.shape(Move{}) != q.Layout() && !v.Needs(shard, NeedLost) {
-			plan, seats[shard] = append(plan, v.reshape(load, p, q.Layout(), h)), p.shape(Move{}).voters()
+			plan, seats[shard] = append(plan, pl.reshape(p, q.Layout())), p.shape(Move{}).voters()
 		}
 	}
 	slices.SortStableFunc(plan, func(a, b Planned) int { return cmp.Compare(seats[a.Shard]%2, seats[b.Shard]%2) })
 	return plan
 }
 
-// reshape plans a shard's next move towards a layout that it lacks, and counts the move into load.
-func (v *View) reshape(load map[uint64]int, p Placement, want Layout, h Health) (blocked Planned) {
-	spare := v.spare(load, p, want, h)
+// reshape plans a shard's next move towards a layout that it lacks, and counts the move.
+func (pl *placer) reshape(p Placement, want Layout) (blocked Planned) {
+	spare := pl.spare(p, want)
 	if len(spare) == 0 {
-		return v.widen(load, p, want, h)
+		return pl.widen(p, want)
 	}
 	for i, from := range spare {
 		m := Planned{Shard: p.Shard, From: from.ID, FromHost: from.HostID, Why: WhyLayout}
-		if v.shed(load, p, &m, want, h); m.Possible() {
+		if pl.shed(p, &m, want); m.Possible() {
 			return m
 		}
 		if i == 0 {
@@ -50,38 +50,45 @@ func (v *View) reshape(load map[uint64]int, p Placement, want Layout, h Health) 
 
 // spare returns the replicas of which a layout needs one less, in the order in which they would be missed least. If
 // some must leave their hosts anyway, the result has only those.
-func (v *View) spare(load map[uint64]int, p Placement, want Layout, h Health) []Replica {
+func (pl *placer) spare(p Placement, want Layout) []Replica {
 	has := p.shape(Move{})
 	spare := slices.DeleteFunc(p.Seats(), func(r Replica) bool {
 		return has.of(roleOf(r.Birth)) <= want.of(roleOf(r.Birth))
 	})
-	stays := func(r Replica) bool { return v.d.whyLeave(r) == "" }
+	stays := func(r Replica) bool { return pl.d.whyLeave(r) == "" }
 	if leaving := slices.DeleteFunc(slices.Clone(spare), stays); len(leaving) > 0 {
 		spare = leaving
 	}
 	worth := func(r Replica) int {
-		if h.sound(p.Shard, r) {
+		switch {
+		case !pl.health.sound(p.Shard, r):
+			return 0
+		case pl.d.standby(r.HostID) && want.Replicas < 3: // Each publish would wait for it.
 			return 1
+		case pl.health.headroom(r.HostID) < 0:
+			return 2
+		case !pl.d.standby(r.HostID):
+			return 3
 		}
-		return 0
+		return 4
 	}
 	slices.SortFunc(spare, func(a, b Replica) int {
-		return cmp.Or(worth(a)-worth(b), load[b.HostID]-load[a.HostID], cmp.Compare(b.HostID, a.HostID))
+		return cmp.Or(worth(a)-worth(b), pl.load[b.HostID]-pl.load[a.HostID], cmp.Compare(b.HostID, a.HostID))
 	})
 	return spare
 }
 
 // shed completes a move whose old replica the layout does not need: that replica leaves, or gives its seat to the other
 // role.
-func (v *View) shed(load map[uint64]int, p Placement, m *Planned, want Layout, h Health) {
-	if r, lacks := p.Wanting(m.From, want, func(r Replica) bool { return h.sound(p.Shard, r) }); lacks {
+func (pl *placer) shed(p Placement, m *Planned, want Layout) {
+	if r, lacks := p.Wanting(m.From, want, func(r Replica) bool { return pl.health.sound(p.Shard, r) }); lacks {
 		m.Reason = fmt.Sprintf("the replica on host %d must stay and is not sound: its host is silent, or the "+
 			"replica is lost or quarantined", r.HostID)
 	} else if p.shape(Move{}).voters() > want.voters() {
 		m.Narrows = true
-		load[m.FromHost]--
+		pl.load[m.FromHost]--
 	} else {
-		v.choose(load, p, m, p.lacks(want.Replicas, want.Witnesses)[0], h)
+		pl.choose(pl.vacancy(p, p.lacks(want.Replicas, want.Witnesses)[0], m.From), m)
 	}
 }
 
@@ -112,14 +119,14 @@ func (p *Placement) Wanting(leaves queue.ReplicaID, want Layout, good func(Repli
 }
 
 // widen plans a further replica.
-func (v *View) widen(load map[uint64]int, p Placement, want Layout, h Health) Planned {
+func (pl *placer) widen(p Placement, want Layout) Planned {
 	m := Planned{Shard: p.Shard, Why: p.WhyWider(Move{})}
-	takes := func(hostID uint64) bool { return h.Takes(hostID) && h.fits(p.Shard, hostID) }
-	if m.ToHost = v.nextHost(load, p, p.lacks(want.Replicas, want.Witnesses), takes); m.ToHost == 0 {
+	roles := p.lacks(want.Replicas, want.Witnesses)
+	if m.ToHost = pl.nextHost(p, roles); m.ToHost == 0 {
 		m.Reason = "a host that the layout needs is silent, drained, short of space, " +
 			"or in the failure domain of another replica"
 	}
-	load[m.ToHost]++
+	pl.count(pl.vacancy(p, roles[0], 0), 0, m.ToHost)
 	return m
 }
 
@@ -134,8 +141,7 @@ func (p *Placement) WhyWider(m Move) string {
 // Forecast tells each replica that would come to a host, or leave one, if some shards got other layouts. It takes all
 // active hosts to be up and to have room. It returns why a shard could not get its layout; "" if all could.
 func (v *View) Forecast(shards []uint64, want func(Queue) Layout, tell func(shard, hostID uint64, comes bool)) string {
-	load, blocked := v.settledLoad(), ""
-	h := Health{Takes: func(uint64) bool { return true }}
+	pl, blocked := v.placer(anyHost), ""
 	for _, shard := range shards {
 		p := v.d.placements.at(shard)
 		q, _ := v.QueueOfShard(shard)
@@ -143,7 +149,7 @@ func (v *View) Forecast(shards []uint64, want func(Queue) Layout, tell func(shar
 			p = p.before(m)
 		}
 		for layout := want(q); p.shape(Move{}) != layout; {
-			m := v.reshape(load, p, layout, h)
+			m := pl.reshape(p, layout)
 			if !m.Possible() {
 				blocked = cmp.Or(blocked, m.Reason)
 				break

@@ -68,13 +68,13 @@ func (d *data) single() bool {
 
 // singleHost is the host for a partition of one replica. The host that formed the fleet comes first, so that the queues
 // of one replica do not depend on several hosts.
-func (s *State) singleHost(load map[uint64]int) []Host {
-	hosts := s.candidates(load, nil, HostFull)
-	first := s.d.placements.at(ShardID).Replicas[0].HostID
-	if i := slices.IndexFunc(hosts, func(h Host) bool { return h.ID == first }); i >= 0 {
+func (pl *placer) singleHost(s vacancy) []candidate {
+	hosts := pl.candidates(s, lacksRoom)
+	first := pl.d.placements.at(ShardID).Replicas[0].HostID
+	if i := slices.IndexFunc(hosts, func(h candidate) bool { return h.ID == first }); i >= 0 {
 		return hosts[i : i+1]
 	}
-	return s.distinct(load, nil, HostFull, 1, nil)
+	return pl.fullHostsFor(s)
 }
 
 // BornSingle says whether a shard began with one replica.
@@ -127,18 +127,14 @@ func (d *data) mayReplicateShard(p Placement, hostID uint64) *refusal {
 	return d.mayTake(d.loads(), p, Replica{Birth: birthOn(roles[0])}, hostID)
 }
 
-// nextHost returns the least loaded host for the first of roles that leaves a host for each of the others; 0 if none.
-func (v *View) nextHost(load map[uint64]int, p Placement, roles []HostRole, alive func(uint64) bool) uint64 {
-	s := State{d: v.d}
+// nextHost returns the best host for the first of roles that leaves a host for each of the others; 0 if none.
+func (pl *placer) nextHost(p Placement, roles []HostRole) uint64 {
 	seat := Replica{ID: queue.ReplicaID(len(p.Replicas) + 1), Birth: birthOn(roles[0])}
-	for _, h := range s.candidates(load, nil, roles[0]) {
-		if !alive(h.ID) || v.d.mayTake(load, p, Replica{Birth: seat.Birth}, h.ID) != nil {
-			continue
-		}
+	for _, h := range pl.ranked(pl.vacancy(p, roles[0], 0), noObstacle) {
 		seat.HostID = h.ID
 		wider := p
 		wider.Replicas = append(slices.Clip(p.Replicas), seat)
-		if len(roles) == 1 || v.nextHost(load, wider, roles[1:], alive) != 0 {
+		if len(roles) == 1 || pl.nextHost(wider, roles[1:]) != 0 {
 			return h.ID
 		}
 	}
@@ -154,7 +150,7 @@ func (v *View) mayReachThree(load map[uint64]int, p Placement, alive func(uint64
 	}
 	return slices.ContainsFunc(layouts, func(l Replicate) bool {
 		roles := p.lacks(l.Replicas, l.Witnesses)
-		return len(roles) == 0 || v.nextHost(load, p, roles, alive) != 0
+		return len(roles) == 0 || v.d.newPlacer(load, Health{Takes: alive}).nextHost(p, roles) != 0
 	})
 }
 

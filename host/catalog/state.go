@@ -18,7 +18,7 @@ import (
 //  3. replica ids of a placement ascend from 1, and no two of its replicas that are not removed are on one host;
 //  4. a witness is never an initial member;
 //  5. a move is of a shard that is not deleted, between two of its replicas that are not out of it, or as checkReseat has it; and there
-//     are at most MaxMoves, or MaxSmallMoves;
+//     are at most MaxMoves, MaxSmallMoves or MaxFleetMoves, by the level;
 //  6. a growth is of a queue, and its shards are placed, not deleted, and numbered as the queue's last partitions: behind the others
 //     until it is opened, among them from then on.
 type State struct {
@@ -122,7 +122,7 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 	case *RegisterHost:
 		return s.registerHost(c, r)
 	case *CreateQueue:
-		return s.createQueue(c, nil, r)
+		return s.createQueue(c, avoided{}, r)
 	case *ConfigureQueue:
 		return s.configureQueue(c, r)
 	case *DeleteQueue:
@@ -148,7 +148,9 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 	case *RevokeAccessToken:
 		return s.revokeAccessToken(c)
 	case *GrowQueue:
-		return s.growQueue(c, nil, r)
+		return s.growQueue(c, avoided{}, r)
+	case *AvoidingDisks:
+		return s.avoidingDisks(c, r)
 	case *Avoiding:
 		return s.avoiding(c, r)
 	case *GrowthReport:
@@ -279,7 +281,7 @@ func checkHost(h Host) *refusal {
 	return nil
 }
 
-func (s *State) createQueue(c *CreateQueue, down downHosts, r *Result) (bool, *refusal) {
+func (s *State) createQueue(c *CreateQueue, avoid avoided, r *Result) (bool, *refusal) {
 	want, refused := wanted(c)
 	refused = cmp.Or(refused, s.d.checkLayout(want))
 	if refused != nil {
@@ -294,7 +296,7 @@ func (s *State) createQueue(c *CreateQueue, down downHosts, r *Result) (bool, *r
 	if refused != nil {
 		return false, refused
 	}
-	placed, refused := s.place(want, down)
+	placed, refused := s.place(want, avoid)
 	if refused != nil {
 		return false, refused
 	}

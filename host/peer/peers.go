@@ -168,6 +168,8 @@ type Config struct {
 	RepairAfter time.Duration
 	// SpareBytes, if not nil, returns the room that this host has for whole states.
 	SpareBytes func() uint64
+	// Headroom, if not nil, returns how many more bytes this host can use before it is filling up.
+	Headroom func() int64
 
 	// Pulsing, if not nil, says whether a host's pulses arrive at this host's Raft port.
 	Pulsing func(hostID uint64) bool

@@ -39,6 +39,7 @@ type other struct {
 	format    uint32 // the highest format level of shards that it applies
 	damaged   []DamagedReplica
 	spare     *uint64 // its room for whole states; nil: it does not say
+	headroom  *int64  // nil: it does not say
 
 	standings        []StandingReport
 	ignoresStandings bool
@@ -149,6 +150,17 @@ func (p *Peers) SpareBytes(hostID uint64) (spare uint64, told bool) {
 	defer p.mu.Unlock()
 	if o, ok := p.others[hostID]; ok && o.spare != nil && o.alive(p.cfg.Silence) {
 		return *o.spare, true
+	}
+	return 0, false
+}
+
+// Headroom returns a host's Config.Headroom, as the host last reported. told is false if the host is silent, or its
+// version does not say.
+func (p *Peers) Headroom(hostID uint64) (bytes int64, told bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if o, ok := p.others[hostID]; ok && o.headroom != nil && o.alive(p.cfg.Silence) {
+		return *o.headroom, true
 	}
 	return 0, false
 }
@@ -313,7 +325,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 		p.lineage().Follow(r.HostId, nil)
 	}
 	o.heard, o.catalog, o.low, o.skewed = time.Now(), r.CatalogVersion, r.LowSpace, r.ClockRefused
-	o.lowMemory = r.LowMemory
+	o.lowMemory, o.headroom = r.LowMemory, r.HeadroomBytes
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
@@ -371,6 +383,9 @@ func (p *Peers) reportLoop() {
 			about.LowMemory = p.cfg.LowMemory != nil && p.cfg.LowMemory()
 			if p.cfg.SpareBytes != nil {
 				about.SpareBytes = new(p.cfg.SpareBytes())
+			}
+			if p.cfg.Headroom != nil {
+				about.HeadroomBytes = new(p.cfg.Headroom())
 			}
 			for _, d := range p.cfg.Backend.Damaged() {
 				about.Damaged = append(about.Damaged, &peerv1.DamagedReplica{ShardId: d.Shard, ReplicaId: d.Replica})

@@ -81,6 +81,10 @@ type HostDetail struct {
 	ClockKnown, ClockRefused bool
 	// Retired counts those of Replicas that no partition uses any more, and whose data the host has yet to remove.
 	Retired int
+	// Disk, ExcessBytes and Relievable are those of tierqv1.FleetHost.
+	Disk        string
+	ExcessBytes uint64
+	Relievable  bool
 }
 
 // ReplicaMove is a replica that is being replaced, is to be, or cannot be. Queue is empty for the catalog.
@@ -102,6 +106,8 @@ type Rebalanced struct {
 	Started  int
 	UnderWay int
 	Leaders  []LeaderMove
+	// Notes say what keeps the fleet from being balanced.
+	Notes []string
 }
 
 // LeaderMove is a leader that should be on another host.
@@ -141,6 +147,7 @@ func (l HostList) Proto() *tierqv1.ListHostsResponse {
 			ClockOffsetMs: h.Clock.Milliseconds(), ClockKnown: h.ClockKnown, ClockRefused: h.ClockRefused,
 			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
 			Health: h.Health.State, HealthCause: h.Health.Cause, RetiredReplicas: uint32(h.Retired),
+			Disk: h.Disk, ExcessBytes: h.ExcessBytes, Relievable: h.Relievable,
 		})
 	}
 	return out
@@ -187,6 +194,7 @@ func (s fleetService) Rebalance(ctx context.Context, req *connect.Request[tierqv
 		return nil, err
 	}
 	out := &tierqv1.RebalanceResponse{Moves: protoMoves(r.Moves), Started: uint32(r.Started), UnderWay: uint32(r.UnderWay)}
+	out.Notes = r.Notes
 	for _, m := range r.Leaders {
 		out.Leaders = append(out.Leaders, &tierqv1.LeaderMove{
 			Shard: m.Shard, Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition, FromHost: m.From, ToHost: m.To,

@@ -102,6 +102,7 @@ func (e *Examination) Hosts(l *tierqv1.ListHostsResponse) {
 	e.repairs(l)
 	e.layouts(l)
 	e.moves(l.Moves)
+	e.disks(l.Hosts)
 	e.clocks(l.Hosts)
 	e.hostAddresses(l.Hosts)
 	e.backups(l.Backup)

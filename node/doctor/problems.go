@@ -55,6 +55,8 @@ const (
 	apiUnspecified
 	configDoubtful
 	certificateExpiring
+	diskRelievable
+	diskFilling
 	inodesScarce
 	issuerKeysStale
 	unknownWarning
@@ -462,6 +464,21 @@ var problems = [problemCount]description{
 		many: "the configurations of {n} hosts may not do what you intend",
 		remedy: "Correct the host's files until `tierq config check " + advice.HostFile + "` passes. If you have " +
 			"changed that file, restart the host.",
+	},
+	diskRelievable: {
+		check: "space", result: Warn,
+		one:  "the disk of {it} is short of space, and other hosts have room",
+		many: "the disks of {n} hosts are short of space, and other hosts have room",
+		remedy: "Run `tierq rebalance`, which moves the largest partitions to hosts with room. A host's partitions " +
+			"refuse publishes once it has less than low_space_bytes free; see RB-5 of the runbook.",
+	},
+	diskFilling: {
+		check: "space", result: Warn,
+		one:  "the disk of {it} is short of space",
+		many: "the disks of {n} hosts are short of space",
+		remedy: "No other host can take its partitions, so add space or a host, or look for the largest queues with " +
+			"`tierq queue usage`. A host's partitions refuse publishes once it has less than low_space_bytes free; " +
+			"see RB-5 of the runbook.",
 	},
 	inodesScarce: {
 		check: "inodes", result: Warn,

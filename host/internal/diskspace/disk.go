@@ -117,6 +117,13 @@ func (d *Disk) Spare() uint64 {
 	return free - min(free, d.line+d.promisedLocked())
 }
 
+// Headroom returns how many more bytes the host can use before its disk is filling up, and a negative number from then
+// on. A disk is filling up once the free space above the line is less than a quarter of what the host stores, or less
+// than half of the line. The size of the disk plays no part, because other programs may share it.
+func (d *Disk) Headroom(stored uint64) int64 {
+	return int64(min(d.free(), unlimited)) - int64(d.line+max(d.line/2, min(stored, unlimited)/4))
+}
+
 // Receive promises room for the rest of a shard's whole state, of which written bytes are on disk already. After a
 // *LackError the shard has no promise. A stream that has begun may use half of the line, so that a small change of the
 // free space does not waste it.

@@ -134,15 +134,25 @@ func (c *Client) Propose(ctx context.Context, command catalog.Command) (catalog.
 	return c.proposeUntilAnswered(ctx, command)
 }
 
-// proposePlacing proposes a command that places new shards, and keeps them from the hosts that are down. A refusal for
-// those hosts stands only if they are still down a moment later: all hosts seem silent to a host that has stalled.
+// proposePlacing proposes a command that places new shards, and keeps them from the hosts that are down or short of
+// space. A refusal for the hosts that are down stands only if they are still down a moment later: all hosts seem silent
+// to a host that has stalled.
 func (c *Client) proposePlacing(ctx context.Context, command catalog.Command) (catalog.Result, error) {
 	for {
-		down := c.roster.DownHosts()
-		if len(down) == 0 || !c.roster.Catalog().Reached(catalog.LevelForget) {
+		v, down := c.roster.Catalog(), c.roster.DownHosts()
+		low, filling := c.roster.ShortHosts()
+		var avoiding catalog.Command
+		switch {
+		case len(low)+len(filling) > 0 && v.Reached(catalog.LevelMessageMoves):
+			avoiding = &catalog.AvoidingDisks{
+				Full: low, Filling: filling, Avoiding: catalog.Avoiding{Hosts: down, Command: command},
+			}
+		case len(down) > 0 && v.Reached(catalog.LevelForget):
+			avoiding = &catalog.Avoiding{Hosts: down, Command: command}
+		default:
 			return c.proposeUntilAnswered(ctx, command)
 		}
-		r, err := c.proposeUntilAnswered(ctx, &catalog.Avoiding{Hosts: down, Command: command})
+		r, err := c.proposeUntilAnswered(ctx, avoiding)
 		if err != nil || r.Code != code.Unavailable {
 			return r, err
 		}

@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/diskspace"
 	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -28,6 +26,7 @@ type Peers interface {
 	Signals(hostID uint64) health.Signals
 	LowSpace(hostID uint64) bool
 	SpareBytes(hostID uint64) (spare uint64, told bool)
+	Headroom(hostID uint64) (bytes int64, told bool)
 }
 
 // Local is this host's running replicas.
@@ -44,6 +43,7 @@ type Local interface {
 type Disk interface {
 	Spare() uint64
 	IsLow() bool
+	Headroom() int64
 }
 
 // Options are what a Roster uses beside its Cache.
@@ -193,50 +193,4 @@ func (r *Roster) FindHosts(ctx context.Context, afterRound func()) {
 		case <-ticker.C:
 		}
 	}
-}
-
-// MayReceive says whether a host can be given a full replica now.
-func (r *Roster) MayReceive(hostID uint64) bool {
-	return r.Reachable(hostID) && !r.o.Peers.LowSpace(hostID)
-}
-
-// MayHold says whether a host can be given a replica of its role now. A witness needs no room for messages.
-func (r *Roster) MayHold(hostID uint64) bool {
-	if other, _ := r.Catalog().Host(hostID); other.Role == catalog.HostWitness {
-		return r.Reachable(hostID)
-	}
-	return r.MayReceive(hostID)
-}
-
-// Spare returns a host's room for whole states. told is false if the host is silent, or does not say.
-func (r *Roster) Spare(hostID uint64) (bytes uint64, told bool) {
-	if hostID == r.Self() {
-		return r.o.Disk.Spare(), true
-	}
-	return r.o.Peers.SpareBytes(hostID)
-}
-
-// LacksRoom returns how many bytes a host lacks for a whole state; 0 also if the host does not say. An older version
-// says only whether its disk is nearly full.
-func (r *Roster) LacksRoom(hostID, stateBytes uint64) uint64 {
-	spare, told := r.Spare(hostID)
-	if stateBytes <= diskspace.SmallState || !told && !r.o.Peers.LowSpace(hostID) {
-		return 0
-	}
-	need := diskspace.ForState(stateBytes)
-	return need - min(need, spare)
-}
-
-// LowSpace returns the host of a shard's full replica whose disk is nearly full; 0 if there is none.
-func (r *Roster) LowSpace(shard uint64) (hostID uint64) {
-	p, _ := r.Placement(shard)
-	for _, replica := range p.Replicas {
-		if replica.Birth == catalog.BirthWitness || replica.State >= catalog.ReplicaLost {
-			continue
-		}
-		if id := replica.HostID; id == r.Self() && r.o.Disk.IsLow() || id != r.Self() && r.o.Peers.LowSpace(id) {
-			return id
-		}
-	}
-	return 0
 }

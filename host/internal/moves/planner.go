@@ -24,8 +24,6 @@ const (
 	// upgradeSilences is for how many silences a host may be silent before its version stops counting. The host may be
 	// down for good, and its replicas must then be replaced.
 	upgradeSilences = 10
-	// smallState is the size up to which a shard's move does not count against catalog.MaxMoves.
-	smallState = 4 << 20
 )
 
 // Planner decides which moves begin, and which are given up. Its fields are set once. Safe for concurrent use.
@@ -106,45 +104,6 @@ func (pl *Planner) proposeAll(ctx context.Context, commands []catalog.Command) e
 	return errors.Join(errs...)
 }
 
-// Startable returns the moves of a plan that may begin now, in their order. A host gets a further large state only if
-// it has the room for all that are on their way to it.
-func (pl *Planner) Startable(v *catalog.View, plan []catalog.Planned) (begin []catalog.Planned) {
-	large, coming := 0, map[uint64]uint64{}
-	weigh := func(shard, toHost uint64) (isLarge bool, bytes uint64) {
-		size := pl.Size(v, shard)
-		if h, _ := v.Host(toHost); h.Role == catalog.HostFull && size > smallState {
-			bytes = size
-		}
-		return shard == catalog.ShardID || size > smallState, bytes
-	}
-	for _, m := range v.Moves() {
-		to, _ := v.HostOf(m.Shard, m.To)
-		if isLarge, bytes := weigh(m.Shard, to.ID); isLarge {
-			if large++; m.Step <= catalog.MoveCatchUp {
-				coming[to.ID] += bytes
-			}
-		}
-	}
-	for _, m := range plan {
-		if len(begin) == v.FreeMoves() {
-			break
-		}
-		if !m.Possible() {
-			continue
-		}
-		if isLarge, bytes := weigh(m.Shard, m.ToHost); isLarge {
-			before := coming[m.ToHost]
-			if large >= catalog.MaxMoves || before > 0 && pl.Roster.LacksRoom(m.ToHost, before+bytes) > 0 {
-				continue
-			}
-			large++
-			coming[m.ToHost] += bytes
-		}
-		begin = append(begin, m)
-	}
-	return begin
-}
-
 // silentFor says whether this host has listened for longer than d, and a host has done no work in that time.
 func (pl *Planner) silentFor(hostID uint64, d time.Duration) bool {
 	return pl.Roster.Absent(hostID) > d && pl.Roster.Uptime() > d
@@ -183,6 +142,19 @@ func (pl *Planner) planned(v *catalog.View) []catalog.Planned {
 	health := pl.health(v)
 	reshaping := v.ReshapingOf(pl.window.of(v, catalog.NeedLayout, warm), health)
 	return append(out, pl.onePerShard(v, slices.Concat(plan, v.EvacuationOf(leaving, health), reshaping))...)
+}
+
+// Rebalancing returns the moves that `tierq rebalance` would make, as far as no standing forbids them.
+func (pl *Planner) Rebalancing(v *catalog.View) []catalog.Planned {
+	return slices.DeleteFunc(v.RebalanceBy(pl.health(v)), func(m catalog.Planned) bool {
+		p, _ := v.Placement(m.Shard)
+		return pl.noQuorum(p) != "" || !pl.Standings.Vet(m).Possible()
+	})
+}
+
+// MayRelieve says whether Rebalancing could take replicas off a host that is filling up.
+func (pl *Planner) MayRelieve(v *catalog.View, hostID uint64) bool {
+	return v.MayRelieve(hostID, pl.health(v))
 }
 
 // heals plans the rebuilds of the quarantined replicas that cannot be healed in place.

@@ -35,6 +35,10 @@ func (pl *Planner) Rebuild(ctx context.Context, shard, hostID uint64) error {
 	if err := errors.Join(pl.checkCommandLevel(v), pl.checkDispensable(p, r)); err != nil {
 		return err
 	}
+	if !pl.scheduler(v).admits(pl.transferOf(v, shard, hostID)) {
+		return code.New(code.LimitReached, "the hosts of shard %d take part in as many moves as they may: wait until "+
+			"one has ended", shard)
+	}
 	_, err = pl.Catalog.Change(ctx, &catalog.Reseat{Shard: shard, From: r.ID, ToHost: hostID})
 	return err
 }

@@ -50,7 +50,7 @@ func (pl *Planner) Repairs(v *catalog.View, plan []catalog.Planned) (out []Repai
 		case record.Due && r.Replicas == 0:
 			r.State = RepairDone
 		case record.Due:
-			r.State, r.Reason = progressOf(v, h.ID, plan)
+			r.State, r.Reason = pl.progressOf(v, h.ID, plan)
 		default:
 			r.State, r.In = RepairScheduled, pl.Watch.Left(h.ID)
 			if r.Reason = pl.Watch.Hold(v); r.Reason != "" && r.In == 0 {
@@ -67,12 +67,15 @@ func (pl *Planner) Repairs(v *catalog.View, plan []catalog.Planned) (out []Repai
 }
 
 // progressOf says whether the replicas of a host get away, and why some cannot.
-func progressOf(v *catalog.View, hostID uint64, plan []catalog.Planned) (state, reason string) {
-	moves := slices.ContainsFunc(v.Moves(), func(m catalog.Move) bool {
+func (pl *Planner) progressOf(v *catalog.View, hostID uint64, plan []catalog.Planned) (state, reason string) {
+	moves := false
+	for _, m := range v.Moves() {
 		p, _ := v.Placement(m.Shard)
-		r, ok := p.OnHost(hostID)
-		return ok && !r.State.Gone()
-	})
+		if r, ok := p.OnHost(hostID); ok && !r.State.Gone() {
+			blocked := pl.Blocked(v, m)
+			moves, reason = moves || blocked == "", cmp.Or(reason, blocked)
+		}
+	}
 	for _, m := range plan {
 		if m.Shard == catalog.ShardID && m.Why == catalog.WhySilent || m.FromHost == hostID {
 			moves, reason = moves || m.Possible(), cmp.Or(reason, m.Reason)

@@ -10,18 +10,34 @@ import (
 	"github.com/tierq/tierq/host/peer"
 )
 
-// health is what this host knows of the fleet, for the plans of one view.
+// health is what this host knows of the fleet, for the plans of one view. A plan asks about each host for each shard,
+// so the answers are cached.
 func (pl *Planner) health(v *catalog.View) catalog.Health {
+	size := cached(func(shard uint64) uint64 { return pl.Size(v, shard) })
+	reachable, takes := cached(pl.Roster.Reachable), cached(pl.Roster.MayHold)
 	return catalog.Health{
-		Takes: pl.Roster.MayHold,
+		Takes: takes, Size: size, Headroom: cached(pl.Roster.Headroom),
 		Fits: func(shard, hostID uint64) bool {
 			h, _ := v.Host(hostID)
-			return h.Role == catalog.HostWitness || !pl.Roster.Reachable(hostID) ||
-				pl.Roster.MayReceive(hostID) && pl.Roster.LacksRoom(hostID, pl.Size(v, shard)) == 0
+			return h.Role == catalog.HostWitness || !reachable(hostID) ||
+				takes(hostID) && (size(shard) <= smallState || pl.Roster.LacksRoom(hostID, size(shard)) == 0)
 		},
 		Sound: func(shard uint64, r catalog.Replica) bool {
-			return pl.Roster.Reachable(r.HostID) && !doubted(pl.Standings.Of(shard).Of(r.ID))
+			return reachable(r.HostID) && !doubted(pl.Standings.Of(shard).Of(r.ID))
 		},
+	}
+}
+
+// cached returns a function that calls f once for each id. It is not safe for concurrent use.
+func cached[T any](f func(id uint64) T) func(uint64) T {
+	known := map[uint64]T{}
+	return func(id uint64) T {
+		answer, ok := known[id]
+		if !ok {
+			answer = f(id)
+			known[id] = answer
+		}
+		return answer
 	}
 }
 
@@ -40,6 +56,9 @@ func (pl *Planner) onePerShard(v *catalog.View, plan []catalog.Planned) (out []c
 			reason = cmp.Or(pl.heard(m.FromHost), hold(), pl.unfit(v, m))
 		case catalog.WhyLayout:
 			reason = pl.unfit(v, m)
+		default:
+			p, _ := v.Placement(m.Shard)
+			reason = pl.noQuorum(p)
 		}
 		if reason != "" {
 			m.ToHost, m.Narrows, m.Reason = 0, false, reason
@@ -62,16 +81,15 @@ func (pl *Planner) heard(hostID uint64) string {
 	return fmt.Sprintf("host %d is back", hostID)
 }
 
-// unfit says why a shard must not begin a move that no operator has asked for by name; "" if it may. A move that cannot
-// end would also keep one of the fleet's few places.
+// unfit says why a shard must not begin a move that no operator has asked for by name; "" if it may.
 func (pl *Planner) unfit(v *catalog.View, m catalog.Planned) string {
 	p, _ := v.Placement(m.Shard)
 	_, leaderHost, _, led := pl.Roster.Leader(m.Shard)
 	switch {
 	case slices.ContainsFunc(pl.Standings.Of(m.Shard), disputed):
 		return "the partition's replicas differ: settle the dispute first (RB-2 of the runbook)"
-	case !pl.Roster.MayElect(p) || !led || !pl.Roster.Up(leaderHost):
-		return "the partition has no leader: start its silent hosts (RB-4 of the runbook)"
+	case pl.noQuorum(p) != "" || !led || !pl.works(leaderHost):
+		return noLeader
 	}
 	if refused := pl.Standings.NeedsSound(m.Shard, m.From); refused != nil {
 		return refused.Text
@@ -109,12 +127,17 @@ func (pl *Planner) abortReason(v *catalog.View, m catalog.Move) string {
 		return ""
 	case to.State == catalog.ReplicaLost:
 		return "its new replica is lost"
+	case p.Rebuilds(m) && v.Repair(to.HostID).Due && v.Reached(catalog.LevelMessageMoves) && pl.heard(to.HostID) == "":
+		return fmt.Sprintf("host %d is silent", to.HostID)
 	case p.Rebuilds(m):
 		return "" // The old replica is gone already.
 	case v.HostState(to.HostID) != catalog.HostActive:
 		return fmt.Sprintf("host %d is %v", to.HostID, v.HostState(to.HostID))
 	case m.Step < catalog.MoveLeave && gone(to.HostID):
 		return fmt.Sprintf("host %d is silent", to.HostID)
+	case m.Step < catalog.MoveLeave && m.Shard != catalog.ShardID && to.Birth != catalog.BirthWitness &&
+		pl.Roster.IsLow(to.HostID): // The partition refuses publishes for as long as it has a replica there.
+		return fmt.Sprintf("the disk of host %d is nearly full", to.HostID)
 	case v.Repair(from.HostID).Due && from.State != catalog.ReplicaLost &&
 		slices.ContainsFunc(pl.Standings.Of(m.Shard), disputed):
 		return "the partition's replicas differ"

@@ -2,7 +2,6 @@ package moves
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -79,23 +78,28 @@ func (w *Watch) Left(hostID uint64) time.Duration {
 	return max(left, w.settled-now, 0)
 }
 
-// Hold says why no repair may act now; "" if repairs may. Silence in several failure domains is more likely a broken
-// network than several dead hosts. A host does not count once it is declared lost, or repaired or drained.
+// Hold says why no repair may act now; "" if repairs may. If more than a third of the hosts are silent, a broken
+// network is more likely than so many dead hosts. The hosts of a failure domain fail together, so the silent hosts of
+// the worst domain count as one host. A host does not count once it is declared lost, or repaired or drained.
 func (w *Watch) Hold(v *catalog.View) string {
-	load, domains := v.Load(), map[string]string{}
+	load, inDomain := v.Load(), map[string]int{}
+	var silent []string
+	hosts, worst := 0, 1
 	for _, h := range v.Hosts() {
 		emptied := load[h.ID] == 0 && (v.Repair(h.ID).Due || v.HostState(h.ID) == catalog.HostDraining)
-		if w.Roster.Absent(h.ID) > 0 && !emptied && v.HostState(h.ID) != catalog.HostLost {
-			name := fmt.Sprint("host ", h.ID)
-			if h.Domain == "" {
-				h.Domain = "\x00" + name
+		if emptied || v.HostState(h.ID) == catalog.HostLost {
+			continue
+		}
+		if hosts++; w.Roster.Absent(h.ID) > 0 {
+			silent = append(silent, fmt.Sprint(h.ID))
+			if inDomain[h.Domain]++; h.Domain != "" {
+				worst = max(worst, inDomain[h.Domain])
 			}
-			domains[h.Domain] = name
 		}
 	}
-	if len(domains) < 2 {
+	if failures := len(silent) - worst + 1; failures < 2 || 3*failures <= hosts-worst+1 {
 		return ""
 	}
-	return fmt.Sprintf("hosts in %d failure domains are silent (%s): start them, or declare the dead ones lost",
-		len(domains), strings.Join(slices.Sorted(maps.Values(domains)), ", "))
+	return fmt.Sprintf("%d of %d hosts are silent (hosts %s): start them, or declare the dead ones lost",
+		len(silent), hosts, strings.Join(silent, ", "))
 }

@@ -84,6 +84,14 @@ func (h *host) leave(context.Context, uint64) error {
 func (h *host) Spare() uint64 { return h.spare }
 func (h *host) IsLow() bool   { return h.low }
 
+// Headroom is that of a host whose low_space_bytes is 1 GiB, and that stores little.
+func (h *host) Headroom() int64 {
+	if h.low {
+		return -1 << 30
+	}
+	return int64(h.spare) - 512<<20
+}
+
 func (h *host) SelfReplica(shard uint64) (queue.ReplicaID, bool) {
 	if r, runs := h.w.running(h.id, shard); runs {
 		return r.ID, true
@@ -256,6 +264,7 @@ func (r reports) Signals(id uint64) (h health.Signals) {
 func (r reports) Relayed(uint64) bool                 { return false }
 func (r reports) LowSpace(id uint64) bool             { return r.self.w.host(id).low }
 func (r reports) SpareBytes(id uint64) (uint64, bool) { return r.self.w.host(id).spare, true }
+func (r reports) Headroom(id uint64) (int64, bool)    { return r.self.w.host(id).Headroom(), true }
 func (r reports) Standings() []peer.StandingReport    { return r.self.w.standings }
 
 func (r reports) Damaged(id uint64) []peer.DamagedReplica {

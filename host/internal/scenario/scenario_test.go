@@ -79,6 +79,8 @@ var directives = map[string]func(*world, args){
 			w.command(&catalog.SetLayout{QueueID: a.number("queue", 0), Layout: l})
 		}
 	},
+	"standby":   func(w *world, a args) { w.command(&catalog.SetStandby{HostID: a.host(), Standby: true}) }, // host=N
+	"rebalance": func(w *world, _ args) { w.sayPlan(w.leader(catalog.ShardID).planner.Rebalancing(w.view)) },
 	"pause-repair": func(w *world, a args) { // host=N seconds=N
 		until := uint64(w.now.Milliseconds()) + 1000*a.number("seconds", 0)
 		w.command(&catalog.PauseRepair{HostID: a.host(), UntilMs: until})
@@ -111,6 +113,9 @@ var directives = map[string]func(*world, args){
 		w.run()
 		w.sayAborts()
 	},
+	"start": func(w *world, _ args) { // The due moves begin, and take no step.
+		require.NoError(w.t, w.leader(catalog.ShardID).planner.Plan(w.t.Context()))
+	},
 	"rounds": func(w *world, a args) { // n=N
 		for range a.number("n", 1) {
 			w.round()
@@ -120,7 +125,8 @@ var directives = map[string]func(*world, args){
 	// What the hosts make of it.
 	"repairs": (*world).sayRepairs,
 	"show":    func(w *world, a args) { w.show(a.shard()) },
-	"plan":    (*world).plan,
+	"plan":    func(w *world, _ args) { w.sayPlan(w.leader(catalog.ShardID).planner.Planned()) },
+	"moves":   (*world).sayMoves,
 	"hosts":   (*world).sayHosts, // at=N
 	"serving": (*world).serving,
 }
@@ -240,8 +246,18 @@ func (w *world) show(shard uint64) {
 	}
 }
 
-func (w *world) plan(args) {
-	for _, m := range w.leader(catalog.ShardID).planner.Planned() {
+func (w *world) sayMoves(args) {
+	for _, m := range w.view.Moves() {
+		step := m.Step.String()
+		if reason := w.leader(catalog.ShardID).planner.Blocked(w.view, m); reason != "" {
+			step = "blocked: " + reason
+		}
+		w.say("shard %d: to host %d, %s", m.Shard, w.replica(m.Shard, m.To).HostID, step)
+	}
+}
+
+func (w *world) sayPlan(plan []catalog.Planned) {
+	for _, m := range plan {
 		to := fmt.Sprint("to host ", m.ToHost)
 		if !m.Possible() {
 			to = "is blocked: " + m.Reason

@@ -28,6 +28,8 @@ const (
 	// host that runs only briefly on such a disk needs no reserve.
 	roomyBytes   = 4 << 30
 	reserveDelay = time.Minute
+	// storeSizeInterval is how often the size of the store is measured.
+	storeSizeInterval = 2 * time.Second
 )
 
 // Disk is the file system of the data directory: its free space, its reserve file, and whether it is nearly full.
@@ -36,6 +38,8 @@ type Disk struct {
 	*diskspace.Disk
 	opts Options
 	low  atomic.Bool // the result of the Raft log's last check of the free space
+	// stored is the size of the store's files, as last measured.
+	stored atomic.Uint64
 }
 
 func newDisk(e *env.Env, o Options) *Disk {
@@ -46,6 +50,17 @@ func newDisk(e *env.Env, o Options) *Disk {
 
 // IsLow reports whether the disk is nearly full.
 func (d *Disk) IsLow() bool { return d.low.Load() }
+
+// Headroom is that of diskspace.Disk for this host's store.
+func (d *Disk) Headroom() int64 { return d.Disk.Headroom(d.stored.Load()) }
+
+// WatchStore keeps the size of the store up to date until ctx ends. The reports to other hosts cannot ask the store
+// themselves, because its answer may wait for a disk that hangs.
+func (d *Disk) WatchStore(ctx context.Context, storeBytes func() uint64) {
+	for ; ctx.Err() == nil; task.Pause(ctx, storeSizeInterval) {
+		d.stored.Store(storeBytes())
+	}
+}
 
 // Usage returns the size and the free space of the data directory's file system.
 func (d *Disk) Usage() (diskspace.Usage, error) {

@@ -650,7 +650,9 @@ type ReportRequest struct {
 	// Older versions do not say, and relay nothing.
 	Progress *Progress `protobuf:"bytes,23,opt,name=progress,proto3" json:"progress,omitempty"`
 	// The host is near its memory limit. Older versions do not say.
-	LowMemory     bool `protobuf:"varint,24,opt,name=low_memory,json=lowMemory,proto3" json:"low_memory,omitempty"`
+	LowMemory bool `protobuf:"varint,24,opt,name=low_memory,json=lowMemory,proto3" json:"low_memory,omitempty"`
+	// How many more bytes the host can use before it is filling up; negative from then on. Older versions do not say.
+	HeadroomBytes *int64 `protobuf:"zigzag64,40,opt,name=headroom_bytes,json=headroomBytes,proto3,oneof" json:"headroom_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -844,6 +846,13 @@ func (x *ReportRequest) GetLowMemory() bool {
 		return x.LowMemory
 	}
 	return false
+}
+
+func (x *ReportRequest) GetHeadroomBytes() int64 {
+	if x != nil && x.HeadroomBytes != nil {
+		return *x.HeadroomBytes
+	}
+	return 0
 }
 
 // Progress is how the reporting host's disk, engine and links get on.
@@ -2652,7 +2661,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xdc\a\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x9b\b\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -2680,8 +2689,10 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0frepair_after_ms\x18\x16 \x01(\x04R\rrepairAfterMs\x123\n" +
 	"\bprogress\x18\x17 \x01(\v2\x17.tierq.peer.v1.ProgressR\bprogress\x12\x1d\n" +
 	"\n" +
-	"low_memory\x18\x18 \x01(\bR\tlowMemoryB\x0e\n" +
-	"\f_spare_bytes\"\xa6\x03\n" +
+	"low_memory\x18\x18 \x01(\bR\tlowMemory\x12*\n" +
+	"\x0eheadroom_bytes\x18( \x01(\x12H\x01R\rheadroomBytes\x88\x01\x01B\x0e\n" +
+	"\f_spare_bytesB\x11\n" +
+	"\x0f_headroom_bytes\"\xa6\x03\n" +
 	"\bProgress\x12 \n" +
 	"\fdisk_wait_ms\x18\x01 \x01(\rR\n" +
 	"diskWaitMs\x12$\n" +

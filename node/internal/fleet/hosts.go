@@ -39,14 +39,20 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	inUse := v.Load()
 	for _, h := range v.Hosts() {
 		offset, refused, known := hs.ClockOf(h.ID)
+		disk, excess := hs.diskOf(h)
 		out.Hosts = append(out.Hosts, api.HostDetail{
+			Disk: disk, ExcessBytes: excess, Relievable: disk != "" && hs.raft.MayRelieve(v, h.ID),
 			Clock: offset, ClockKnown: known, ClockRefused: refused, Retired: v.Left(h.ID) - inUse[h.ID],
 			HostInfo: hs.HostInfo(h),
 			State:    v.HostState(h.ID).String(), Raft: h.RaftAddr, Replicas: v.Left(h.ID), Leaders: leads[h.ID],
 		})
 	}
 	for _, m := range v.Moves() {
-		out.Moves = append(out.Moves, moveUnderWay(v, m))
+		move := moveUnderWay(v, m)
+		if reason := hs.raft.MoveBlocked(v, m); reason != "" {
+			move.Step, move.Reason = "blocked", reason
+		}
+		out.Moves = append(out.Moves, move)
 	}
 	plan := hs.raft.Planned()
 	for _, planned := range plan {
@@ -152,40 +158,6 @@ func (hs *Hosts) RemoveHost(ctx context.Context, hostID uint64, lost bool) (bool
 		return false, err
 	}
 	return hs.raft.Catalog().RemovedHost(hostID), nil
-}
-
-// Rebalance implements api.Hosts.
-func (hs *Hosts) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, error) {
-	v, err := hs.raft.ReadCatalog(ctx)
-	if err != nil {
-		return api.Rebalanced{}, err
-	}
-	out := api.Rebalanced{UnderWay: len(v.Moves())}
-	plan := slices.DeleteFunc(v.Rebalance(hs.Works), func(m catalog.Planned) bool { return !hs.raft.Vet(m).Possible() })
-	for _, planned := range plan {
-		out.Moves = append(out.Moves, plannedMove(v, planned))
-	}
-	for _, planned := range hs.raft.Startable(v, plan) {
-		if dryRun {
-			break
-		}
-		if _, err := hs.Change(ctx, planned.Command()); err != nil {
-			if code.Is(err, code.LimitReached, code.MutationFenced) {
-				continue // the fleet has begun others meanwhile
-			}
-			return out, err
-		}
-		out.Started++
-		out.UnderWay++
-	}
-	for _, m := range hs.leaderPlan(v) {
-		p, _ := v.Placement(m.shard)
-		out.Leaders = append(out.Leaders, api.LeaderMove{
-			Shard: m.shard, Tenant: TenantName(v, m.shard), Queue: QueueName(v, m.shard), Partition: p.Partition,
-			From: m.from, To: m.to,
-		})
-	}
-	return out, nil
 }
 
 // RebuildReplica implements api.Hosts.

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -40,13 +41,19 @@ func replacesAHost(v *catalog.View, down []uint64) bool {
 }
 
 func replicated(v *catalog.View) catalog.Replicate {
-	full := 0
+	full, witness, domains := 0, false, map[string]bool{}
 	for _, h := range v.Hosts() {
-		if h.Role == catalog.HostFull && v.HostState(h.ID) == catalog.HostActive {
+		switch {
+		case v.HostState(h.ID) != catalog.HostActive:
+		case h.Role == catalog.HostWitness:
+			witness = true
+		default:
 			full++
+			domains[cmp.Or(h.Domain, fmt.Sprint("\x00", h.ID))] = true
 		}
 	}
-	if full >= 3 {
+	// Full hosts in only two failure domains can hold no queue of three replicas.
+	if len(domains) >= 3 || full >= 3 && !witness {
 		return catalog.Replicate{Replicas: 3}
 	}
 	return catalog.Replicate{Replicas: 2, Witnesses: 1}

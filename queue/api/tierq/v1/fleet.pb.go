@@ -272,8 +272,15 @@ type FleetHost struct {
 	// How many of the replicas counted in the field replicas are no longer used by any partition. The host removes their
 	// data when the host is running.
 	RetiredReplicas uint32 `protobuf:"varint,18,opt,name=retired_replicas,json=retiredReplicas,proto3" json:"retired_replicas,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The state of a full host's disk: empty if it has room, filling if the host gets replicas only when no other host
+	// can take them, or low if the host's partitions refuse publishes.
+	Disk string `protobuf:"bytes,40,opt,name=disk,proto3" json:"disk,omitempty"`
+	// How many bytes the host must free to have room again. 0 if the host does not say.
+	ExcessBytes uint64 `protobuf:"varint,41,opt,name=excess_bytes,json=excessBytes,proto3" json:"excess_bytes,omitempty"`
+	// Rebalance would move replicas off this host, because it is short of space and other hosts have room.
+	Relievable    bool `protobuf:"varint,42,opt,name=relievable,proto3" json:"relievable,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FleetHost) Reset() {
@@ -432,6 +439,27 @@ func (x *FleetHost) GetRetiredReplicas() uint32 {
 	return 0
 }
 
+func (x *FleetHost) GetDisk() string {
+	if x != nil {
+		return x.Disk
+	}
+	return ""
+}
+
+func (x *FleetHost) GetExcessBytes() uint64 {
+	if x != nil {
+		return x.ExcessBytes
+	}
+	return 0
+}
+
+func (x *FleetHost) GetRelievable() bool {
+	if x != nil {
+		return x.Relievable
+	}
+	return false
+}
+
 // ReplicaMove is the replacement of a replica, which may be running, planned or blocked.
 type ReplicaMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -444,7 +472,7 @@ type ReplicaMove struct {
 	// 0 if no host can take the replica; reason says why.
 	ToHost uint64 `protobuf:"varint,6,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
 	// The current step: add, catch-up, leave, remove or undo. If the old replica leaves first, the step can be yield,
-	// clear or wipe. A move that is not running is planned or blocked.
+	// clear or wipe. A move that has not begun is planned. A move that cannot begin or go on is blocked.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	// The cause of the move: lost, damaged, quarantined, rebuild, draining, balance, replicate, layout or silent. For the
 	// catalog, the cause can also be voters.
@@ -981,10 +1009,12 @@ type RebalanceResponse struct {
 	Moves []*ReplicaMove `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
 	// The number of moves that this call has started.
 	Started uint32 `protobuf:"varint,2,opt,name=started,proto3" json:"started,omitempty"`
-	// The number of moves that are running in the fleet.
+	// The number of moves that are running in the fleet, without the blocked ones.
 	UnderWay uint32 `protobuf:"varint,3,opt,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`
 	// The leaders that should move to another host. Each of these moves requires a MoveLeader call.
-	Leaders       []*LeaderMove `protobuf:"bytes,4,rep,name=leaders,proto3" json:"leaders,omitempty"`
+	Leaders []*LeaderMove `protobuf:"bytes,4,rep,name=leaders,proto3" json:"leaders,omitempty"`
+	// What keeps the fleet from being balanced: hosts that are short of space, and blocked moves.
+	Notes         []string `protobuf:"bytes,40,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1073,13 @@ func (x *RebalanceResponse) GetUnderWay() uint32 {
 func (x *RebalanceResponse) GetLeaders() []*LeaderMove {
 	if x != nil {
 		return x.Leaders
+	}
+	return nil
+}
+
+func (x *RebalanceResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -1651,7 +1688,7 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x13\n" +
 	"\x05in_ms\x18\x03 \x01(\x04R\x04inMs\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xff\x03\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xd6\x04\n" +
 	"\tFleetHost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -1673,7 +1710,12 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x0ecold_comparing\x18\x0f \x01(\bR\rcoldComparing\x12\x16\n" +
 	"\x06health\x18\x10 \x01(\tR\x06health\x12!\n" +
 	"\fhealth_cause\x18\x11 \x01(\tR\vhealthCause\x12)\n" +
-	"\x10retired_replicas\x18\x12 \x01(\rR\x0fretiredReplicas\"\xfd\x01\n" +
+	"\x10retired_replicas\x18\x12 \x01(\rR\x0fretiredReplicas\x12\x12\n" +
+	"\x04disk\x18( \x01(\tR\x04disk\x12!\n" +
+	"\fexcess_bytes\x18) \x01(\x04R\vexcessBytes\x12\x1e\n" +
+	"\n" +
+	"relievable\x18* \x01(\bR\n" +
+	"relievable\"\xfd\x01\n" +
 	"\vReplicaMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -1706,12 +1748,13 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x12RemoveHostResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x01(\bR\aremoved\"+\n" +
 	"\x10RebalanceRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xa7\x01\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xbd\x01\n" +
 	"\x11RebalanceResponse\x12+\n" +
 	"\x05moves\x18\x01 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\x12\x18\n" +
 	"\astarted\x18\x02 \x01(\rR\astarted\x12\x1b\n" +
 	"\tunder_way\x18\x03 \x01(\rR\bunderWay\x12.\n" +
-	"\aleaders\x18\x04 \x03(\v2\x14.tierq.v1.LeaderMoveR\aleaders\"\xa4\x01\n" +
+	"\aleaders\x18\x04 \x03(\v2\x14.tierq.v1.LeaderMoveR\aleaders\x12\x14\n" +
+	"\x05notes\x18( \x03(\tR\x05notes\"\xa4\x01\n" +
 	"\n" +
 	"LeaderMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +

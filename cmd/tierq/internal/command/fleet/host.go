@@ -87,7 +87,18 @@ func hostTable(l *tierqv1.ListHostsResponse) *cli.Table {
 	addColdBehind(t, l.Hosts)
 	addRepairs(t, l)
 	addHealth(t, l.Hosts)
+	addDisk(t, l.Hosts)
 	return t
+}
+
+// addDisk appends the column DISK if any host is short of space.
+func addDisk(t *cli.Table, hosts []*tierqv1.FleetHost) {
+	if slices.ContainsFunc(hosts, func(h *tierqv1.FleetHost) bool { return h.Disk != "" }) {
+		t.Columns = append(t.Columns, "DISK")
+		for i, h := range hosts {
+			t.Rows[i] = append(t.Rows[i], h.Disk)
+		}
+	}
 }
 
 // addColdBehind appends the column COLD_BEHIND if any host has cold (idle) replicas that are still being compared or

@@ -17,8 +17,9 @@ func rebalanceCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rebalance",
 		Short: "spread replicas and leaders evenly over the hosts",
-		Long: "Move replicas from the hosts with the most to the hosts with the fewest, and then spread the\n" +
-			"leaders. The replicas of a partition stay in different failure domains.\n\n" +
+		Long: "Move the largest replicas off hosts that are short of space, move replicas from the hosts with the\n" +
+			"most to the hosts with the fewest, and then spread the leaders. A host that is short of space gets\n" +
+			"no replica. The replicas of a partition stay in different failure domains.\n\n" +
 			"Only a few moves run at once, and the command starts the next ones as they finish. If the command\n" +
 			"ends early, the started moves still finish; run the command again for the rest.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -27,8 +28,12 @@ func rebalanceCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return cli.OnCancel(err, "no move was started")
 				}
-				if err := a.Print(rebalanceTable(plan)); err != nil || dryRun {
+				if err := a.Print(rebalanceTable(plan)); err != nil {
 					return err
+				}
+				if dryRun {
+					noteObstacles(a, plan)
+					return nil
 				}
 				return cli.OnCancel(rebalance(ctx, a, c, noWait),
 					"the started moves continue in the fleet: run `tierq rebalance` again for the rest")
@@ -70,8 +75,10 @@ func rebalance(ctx context.Context, a *cli.App, c *client.Client, noWait bool) e
 		}
 		switch {
 		case noWait:
+			noteObstacles(a, plan)
 			return nil
 		case plan.UnderWay == 0:
+			noteObstacles(a, plan)
 			return moveLeaders(ctx, c, plan.Leaders)
 		}
 		select {
@@ -79,6 +86,13 @@ func rebalance(ctx context.Context, a *cli.App, c *client.Client, noWait bool) e
 			return cli.CheckFailed(said + goOn)
 		case <-time.After(cli.PollInterval):
 		}
+	}
+}
+
+// noteObstacles prints on stderr what keeps the fleet from being balanced.
+func noteObstacles(a *cli.App, plan *tierqv1.RebalanceResponse) {
+	for _, note := range plan.Notes {
+		a.Note(note)
 	}
 }
 

@@ -67,8 +67,8 @@ type FleetServiceClient interface {
 	DrainHost(context.Context, *connect.Request[v1.DrainHostRequest]) (*connect.Response[v1.DrainHostResponse], error)
 	// RemoveHost removes a host that has no replicas any more. Its id is never used again.
 	RemoveHost(context.Context, *connect.Request[v1.RemoveHostRequest]) (*connect.Response[v1.RemoveHostResponse], error)
-	// Rebalance plans the moves that spread replicas and leaders evenly, and starts as many replica moves as may run at
-	// once.
+	// Rebalance plans the moves that relieve hosts which are short of space, and that spread replicas and leaders evenly.
+	// It starts as many replica moves as may run at once.
 	Rebalance(context.Context, *connect.Request[v1.RebalanceRequest]) (*connect.Response[v1.RebalanceResponse], error)
 	// MoveLeader transfers the leadership of a partition to a host that has a full replica of it.
 	MoveLeader(context.Context, *connect.Request[v1.MoveLeaderRequest]) (*connect.Response[v1.MoveLeaderResponse], error)
@@ -221,8 +221,8 @@ type FleetServiceHandler interface {
 	DrainHost(context.Context, *connect.Request[v1.DrainHostRequest]) (*connect.Response[v1.DrainHostResponse], error)
 	// RemoveHost removes a host that has no replicas any more. Its id is never used again.
 	RemoveHost(context.Context, *connect.Request[v1.RemoveHostRequest]) (*connect.Response[v1.RemoveHostResponse], error)
-	// Rebalance plans the moves that spread replicas and leaders evenly, and starts as many replica moves as may run at
-	// once.
+	// Rebalance plans the moves that relieve hosts which are short of space, and that spread replicas and leaders evenly.
+	// It starts as many replica moves as may run at once.
 	Rebalance(context.Context, *connect.Request[v1.RebalanceRequest]) (*connect.Response[v1.RebalanceResponse], error)
 	// MoveLeader transfers the leadership of a partition to a host that has a full replica of it.
 	MoveLeader(context.Context, *connect.Request[v1.MoveLeaderRequest]) (*connect.Response[v1.MoveLeaderResponse], error)
