@@ -17,6 +17,7 @@ import (
 // scenarios returns all scenarios by name. A scenario runs on the users' machine, and has passed if it returns.
 func scenarios() map[string]func(*run) {
 	all := map[string]func(*run){"chaos": chaos, "progress": progress, "model": model}
+	maps.Copy(all, largeScenarios)
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }
 	}
