@@ -63,6 +63,9 @@ func (p *Peers) Signals(hostID uint64) health.Signals {
 	}
 	s.Measured, s.Relays, s.Lossy = told != nil, told.GetRelays(), told.GetLossy()
 	for id, ms := range told.GetRoundTripMs() {
+		if fromMs(ms) < health.SlowRoundTrip {
+			continue // No rule reads it, and a fleet in several regions has thousands of them.
+		}
 		if s.RoundTrips == nil {
 			s.RoundTrips = map[uint64]time.Duration{}
 		}

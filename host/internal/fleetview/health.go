@@ -10,9 +10,9 @@ import (
 // Judge takes up the present reports, and returns the former verdict and the new one. One goroutine calls it, many
 // times in each silence.
 func (r *Roster) Judge() (was, now *health.Verdict) {
-	v := r.Catalog()
-	var fleet []health.Signals
-	for _, id := range append(r.Others(), r.Self()) {
+	v, hosts := r.Catalog(), append(r.Others(), r.Self())
+	fleet := make([]health.Signals, 0, len(hosts))
+	for _, id := range hosts {
 		s := r.o.Peers.Signals(id)
 		h, _ := v.Host(id)
 		s.Host, s.Witness = id, h.Role == catalog.HostWitness

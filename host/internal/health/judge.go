@@ -53,10 +53,11 @@ type record struct {
 }
 
 // Update returns the verdict at a time. fleet has all hosts, the judging host among them. Call it many times in each
-// silence.
+// silence. The judge keeps the slices and maps of the signals, so the caller must not change them later.
 func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 	// A judge that was frozen has seen nothing in that time.
 	step := min(now-j.last, j.Silence)
+	j.links.take(fleet)
 	records := make(map[uint64]*record, len(fleet))
 	for i := range fleet {
 		s := &fleet[i]
@@ -64,28 +65,31 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 		if r == nil {
 			r = &record{}
 		}
-		r.silent = !s.Heard && !heardByOthers(j.Self, s.Host, fleet)
-		if running := !r.silent || pulsing(j.Self, s, fleet); running != r.running || s.Process != r.process {
+		r.silent = !s.Heard && !j.links.heardByOthers(j.Self, s.Host)
+		running := !r.silent || j.links.pulsing(j.Self, s.Host)
+		if running != r.running || s.Process != r.process {
 			r.running, r.process, r.since = running, s.Process, now
 		}
 		if s.Reported || !r.running {
 			r.lossy = s.Lossy
 		}
+		j.links.takeRecord(s.Host, r)
 		records[s.Host] = r
 	}
 	j.last, j.records = now, records
 
-	v := &Verdict{hosts: make(map[uint64]Condition, len(fleet))}
-	j.judgeLinks(v, now, step, fleet)
-	far := j.farHosts(v, fleet)
+	cuts := j.links.judgeCuts(j.Self, now, j.Silence)
+	v := &Verdict{Cut: cuts.list, cuts: cuts, hosts: make(map[uint64]Condition, len(fleet))}
+	v.Slow, v.slow = j.links.judgeRoundTrips(step)
+	far, delays := j.links.farHosts(v), delaysOf(fleet)
 	for i := range fleet {
 		s, r := &fleet[i], records[fleet[i].Host]
-		j.judgeWork(r, s, now, step, usualDelay(s.Host, fleet))
+		j.judgeWork(r, s, now, step, delays.usual(s))
 		v.SlowWrites = v.SlowWrites || s.diskTime() >= slowWrite
 		c := r.condition(s, now)
 		switch delay, isFar := far[s.Host]; {
 		case c.State == Gone || c.State == Stalled:
-		case 2*cutFrom(v, s.Host) >= len(fleet):
+		case 2*cuts.apart[s.Host] >= len(fleet):
 			c = Condition{State: CutOff, Cause: Links}
 		case c.State == Healthy && isFar:
 			c = Condition{State: Slow, Cause: Links, Delay: delay}
@@ -96,36 +100,41 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 	return v
 }
 
-// heardByOthers says whether a third host has just reported that it hears a host.
-func heardByOthers(self, host uint64, fleet []Signals) bool {
-	return slices.ContainsFunc(fleet, func(s Signals) bool {
-		return s.Host != self && s.Host != host && s.Reported && s.Pulses && !slices.Contains(s.NoReport, host)
-	})
+// delays are the delays of the full hosts that have measured, in order.
+type delays []time.Duration
+
+// delay returns a host's delay, and whether it counts. A witness writes too little for a comparison.
+func (s *Signals) delay() (d time.Duration, counts bool) {
+	return max(s.wait(), s.WriteTime), s.Measured && !s.Witness
 }
 
-// pulsing says whether a host's pulses arrive at the judging host. It may then lead, although nobody can call it.
-func pulsing(self uint64, host *Signals, fleet []Signals) bool {
-	return host.Pulses && slices.ContainsFunc(fleet, func(s Signals) bool {
-		return s.Host == self && s.Pulses && !slices.Contains(s.NoPulse, host.Host)
-	})
-}
-
-// usualDelay is the median delay of the other full hosts, the greater of two; -1 if none of them has measured. Only a
-// minority of the full hosts can be much slower than that.
-//
-// A witness writes too little for a comparison.
-func usualDelay(host uint64, fleet []Signals) time.Duration {
-	var delays []time.Duration
-	for _, s := range fleet {
-		if s.Host != host && s.Measured && !s.Witness {
-			delays = append(delays, max(s.wait(), s.WriteTime))
+func delaysOf(fleet []Signals) delays {
+	all := make(delays, 0, len(fleet))
+	for i := range fleet {
+		if d, counts := fleet[i].delay(); counts {
+			all = append(all, d)
 		}
 	}
-	if len(delays) == 0 {
+	slices.Sort(all)
+	return all
+}
+
+// usual is the median delay of the other full hosts, the greater of two; -1 if none of them has measured. Only a
+// minority of the full hosts can be much slower than that.
+func (all delays) usual(s *Signals) time.Duration {
+	own, counts := s.delay()
+	others := len(all)
+	if counts {
+		others--
+	}
+	if others == 0 {
 		return -1
 	}
-	slices.Sort(delays)
-	return delays[len(delays)/2]
+	middle := others / 2
+	if counts && own <= all[middle] { // The host's own delay takes one of the places up to the middle.
+		middle++
+	}
+	return all[middle]
 }
 
 // judgeWork takes up a host's disk and engine. A host without a current report keeps its states while it runs.

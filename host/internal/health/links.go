@@ -1,161 +1,127 @@
 package health
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
 
-const (
-	// SlowRoundTrip is the shortest round trip that is slow. A commit needs one round trip and two fsyncs, and a
-	// partition is read-only if that takes 500 ms.
-	SlowRoundTrip = 400 * time.Millisecond
-	// slowLinkFor is how long a link must be slow, and then how long it must be quick again.
-	slowLinkFor = 2 * time.Second
-	// startSilences is for how many silences a host counts as starting.
-	startSilences = 5
-)
-
-// links is what a Judge remembers of the links.
+// links is what a Judge remembers of the links, as a table with a cell for each ordered pair of hosts. A fleet of 100
+// hosts has 19,800 links, so the rules neither scan lists nor hash a link.
 type links struct {
-	missed map[Link]time.Duration // since when nothing arrives
-	slow   map[Link]filter        // by between; only those that are not at rest
+	place map[uint64]int // of each host in ends; verdicts share the map, so it is replaced and never changed
+	ends  []end          // by id
+	cells []cell         // by receiver and sender
+
+	cuts cuts
+	// stale says that cuts must be judged again: a signal has changed, or a missed link is not cut yet.
+	stale bool
+	// filtering says that the filter of some slow link is not at rest.
+	filtering bool
 }
 
-// judgeLinks finds the cut and the slow links.
-func (j *Judge) judgeLinks(v *Verdict, now, step time.Duration, fleet []Signals) {
-	missed := map[Link]time.Duration{}
-	for _, link := range j.missedLinks(v, fleet) {
-		began, known := j.links.missed[link]
+// end is a host at the end of links, with its last signals and the fields of its record.
+type end struct {
+	Signals
+	running bool
+	since   time.Duration
+	lossy   []uint64
+}
+
+// cell is the way from one host to another.
+type cell struct {
+	noPulse, noReport bool // as the receiver says
+	raft, peer        absence
+
+	// The other fields stand for both directions, and are used only if the sender has the lower id.
+	slow        filter
+	long, lossy bool // set and cleared within one judgement
+}
+
+func (l *links) cell(from, to int) *cell { return &l.cells[to*len(l.ends)+from] }
+
+// take takes up the signals of all hosts.
+func (l *links) take(fleet []Signals) {
+	isNew := func(s Signals) bool { _, known := l.place[s.Host]; return !known }
+	if len(fleet) != len(l.ends) || slices.ContainsFunc(fleet, isNew) {
+		l.resize(fleet)
+	}
+	for i := range fleet {
+		s, to := &fleet[i], l.place[fleet[i].Host]
+		was := &l.ends[to].Signals
+		if !slices.Equal(s.NoPulse, was.NoPulse) || !slices.Equal(s.NoReport, was.NoReport) {
+			l.takeHearing(to, s)
+			l.stale = true
+		}
+		l.stale = l.stale || s.Pulses != was.Pulses || s.Answers != was.Answers || !maps.Equal(s.Relays, was.Relays)
+		*was = *s
+	}
+}
+
+// resize makes the table for another set of hosts. The links between the hosts that stay keep their states.
+func (l *links) resize(fleet []Signals) {
+	old, ids := *l, make([]uint64, len(fleet))
+	for i := range fleet {
+		ids[i] = fleet[i].Host
+	}
+	slices.Sort(ids)
+	l.place, l.stale = make(map[uint64]int, len(ids)), true
+	l.ends, l.cells = make([]end, len(ids)), make([]cell, len(ids)*len(ids))
+	for i, id := range ids {
+		l.place[id] = i
+	}
+	for to, toID := range ids {
+		oldTo, known := old.place[toID]
 		if !known {
-			began = now
+			continue
 		}
-		missed[link] = began
-	}
-	for link, began := range missed {
-		if now-began >= j.hold(link, began) {
-			v.Cut = append(v.Cut, link)
+		for from, fromID := range ids {
+			if oldFrom, known := old.place[fromID]; known {
+				c := old.cell(oldFrom, oldTo)
+				*l.cell(from, to) = cell{raft: c.raft, peer: c.peer, slow: c.slow}
+			}
 		}
 	}
-	j.links.missed = missed
-	j.judgeRoundTrips(v, step, fleet)
-	byReceiver := func(a, b Link) int {
-		return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From), cmp.Compare(a.Port, b.Port))
-	}
-	slices.SortFunc(v.Cut, byReceiver)
-	slices.SortFunc(v.Slow, byReceiver)
 }
 
-// hold is how long a link must be missed before it is cut. The ports of a host that starts or ends are not heard of in
-// the same moment, and that must not look like a cut. Reports are also late on a busy host, and pulses are not.
-//
-// A link is cut once both hosts have run for two silences, and the receiver has missed the sender for as long. A Raft
-// link needs only one silence if both hosts have run for startSilences.
-func (j *Judge) hold(link Link, began time.Duration) time.Duration {
-	started := max(j.records[link.From].since, j.records[link.To].since)
-	if link.Port == RaftPort && began-started >= startSilences*j.Silence {
-		return j.Silence
+// takeHearing notes whom a host misses.
+func (l *links) takeHearing(to int, s *Signals) {
+	for from := range l.ends {
+		c := l.cell(from, to)
+		c.noPulse, c.noReport = false, false
 	}
-	return 2 * j.Silence
+	for _, id := range s.NoPulse {
+		if from, known := l.place[id]; known {
+			l.cell(from, to).noPulse = true
+		}
+	}
+	for _, id := range s.NoReport {
+		if from, known := l.place[id]; known {
+			l.cell(from, to).noReport = true
+		}
+	}
 }
 
-// missedLinks lists the links between running hosts by which nothing arrives now, and gives v the relays. A link may
-// come twice.
-//
-// Pulses are expected only from a host whose reports have the field hearing, because an older host may send none.
-func (j *Judge) missedLinks(v *Verdict, fleet []Signals) (missed []Link) {
-	for _, from := range fleet {
-		for _, to := range fleet {
-			if from.Host == to.Host || !j.records[from.Host].running || !j.records[to.Host].running {
-				continue
-			}
-			if from.Pulses && slices.Contains(to.NoPulse, from.Host) {
-				missed = append(missed, Link{from.Host, to.Host, RaftPort})
-			}
-			link, relay := Link{from.Host, to.Host, PeerPort}, from.Relays[to.Host]
-			if relay != 0 {
-				if v.relays == nil {
-					v.relays = map[Link]uint64{}
-				}
-				v.relays[link] = relay
-			}
-			// A host of an older version does not say whose reports it misses.
-			if relay != 0 || slices.Contains(to.NoReport, from.Host) || from.Host == j.Self && !to.Answers {
-				missed = append(missed, link)
-			}
-		}
-	}
-	return missed
+// takeRecord takes up what the judge has made of a host's signals.
+func (l *links) takeRecord(host uint64, r *record) {
+	e := &l.ends[l.place[host]]
+	l.stale = l.stale || e.running != r.running || e.since != r.since
+	e.running, e.since, e.lossy = r.running, r.since, r.lossy
 }
 
-// judgeRoundTrips finds the slow links. A link that may be cut keeps its state until that is known.
-func (j *Judge) judgeRoundTrips(v *Verdict, step time.Duration, fleet []Signals) {
-	slow := map[Link]filter{}
-	for i, a := range fleet {
-		for _, b := range fleet[:i] {
-			if !j.records[a.Host].running || !j.records[b.Host].running || v.RaftCut(a.Host, b.Host) {
-				continue
-			}
-			link := between(a.Host, b.Host)
-			f := j.links.slow[link]
-			_, missedThere := j.links.missed[Link{a.Host, b.Host, RaftPort}]
-			if _, missedBack := j.links.missed[Link{b.Host, a.Host, RaftPort}]; !missedThere && !missedBack {
-				f.take(roundTrip(&a, &b) >= SlowRoundTrip, step, slowLinkFor)
-			}
-			if f.level > 0 {
-				slow[link] = f
-			}
-			if f.on || j.loses(a.Host, b.Host) || j.loses(b.Host, a.Host) {
-				v.Slow = append(v.Slow, link)
-			}
+// heardByOthers says whether a third host has just reported that it hears a host.
+func (l *links) heardByOthers(self, host uint64) bool {
+	from := l.place[host]
+	for to := range l.ends {
+		if e := &l.ends[to]; e.Host != self && to != from && e.Reported && e.Pulses && !l.cell(from, to).noReport {
+			return true
 		}
 	}
-	j.links.slow = slow
+	return false
 }
 
-func (j *Judge) loses(from, to uint64) bool { return slices.Contains(j.records[from].lossy, to) }
-
-func roundTrip(a, b *Signals) time.Duration { return max(a.RoundTrips[b.Host], b.RoundTrips[a.Host]) }
-
-// cutFrom counts the hosts with which a host has a cut link that no relay replaces.
-func cutFrom(v *Verdict, host uint64) int {
-	others := map[uint64]bool{}
-	for _, link := range v.Cut {
-		switch {
-		case v.relays[link] != 0:
-		case link.From == host:
-			others[link.To] = true
-		case link.To == host:
-			others[link.From] = true
-		}
-	}
-	return len(others)
-}
-
-// farHosts returns the hosts whose Raft links with at least half of the fleet are slow or cut, each with its longest
-// slow round trip, or 0 if its links only lose packets. It returns none if they are no minority, because the whole
-// network is slow then.
-func (j *Judge) farHosts(v *Verdict, fleet []Signals) map[uint64]time.Duration {
-	if len(v.Slow) == 0 {
-		return nil
-	}
-	far := map[uint64]time.Duration{}
-	for _, a := range fleet {
-		bad, longest := 0, time.Duration(0)
-		for _, b := range fleet {
-			if v.RaftSlow(a.Host, b.Host) || v.RaftCut(a.Host, b.Host) {
-				bad++
-			}
-			if j.links.slow[between(a.Host, b.Host)].on {
-				longest = max(longest, roundTrip(&a, &b), SlowRoundTrip)
-			}
-		}
-		if 2*bad >= len(fleet) {
-			far[a.Host] = longest
-		}
-	}
-	if 2*len(far) >= len(fleet) {
-		return nil
-	}
-	return far
+// pulsing says whether a host's pulses arrive at the judging host. It may then lead, although nobody can call it.
+func (l *links) pulsing(self, host uint64) bool {
+	from, to := l.place[host], l.place[self]
+	return l.ends[from].Pulses && l.ends[to].Pulses && !l.cell(from, to).noPulse
 }

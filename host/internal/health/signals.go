@@ -23,7 +23,7 @@ type Signals struct {
 	NoPulse, NoReport []uint64
 	// Relays has the hosts whose peer port the host reaches only through a third host, each with that host.
 	Relays map[uint64]uint64
-	// RoundTrips has the round trips to the other hosts' Raft ports.
+	// RoundTrips has the round trips to the other hosts' Raft ports. Those below SlowRoundTrip may be left out.
 	RoundTrips map[uint64]time.Duration
 	// Lossy names the hosts to whose Raft port many of the host's packets are lost, by a LossMeter.
 	Lossy []uint64
