@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 	"go.uber.org/zap"
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/queue/code"
@@ -231,13 +231,16 @@ func (p *Peers) ClockOffsets() []time.Duration {
 
 // ClockOffset is one of ClockOffsets; refused says that the host itself does not take its clock up.
 func (p *Peers) ClockOffset(hostID uint64) (offset time.Duration, refused, ok bool) {
-	offset, ok = p.clockOffsets()[hostID]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if o, known := p.others[hostID]; known {
-		refused = o.skewed && o.alive(p.cfg.Silence)
+	o, known := p.others[hostID]
+	if !known || !o.alive(p.cfg.Silence) {
+		return 0, false, false
 	}
-	return offset, refused, ok
+	if o.hasWall {
+		offset = time.Duration(o.wallMs+p.cfg.Boot().Milliseconds()-p.cfg.Wall().UnixMilli()) * time.Millisecond
+	}
+	return offset, o.skewed, o.hasWall
 }
 
 func (p *Peers) clockOffsets() map[uint64]time.Duration {
@@ -418,7 +421,7 @@ func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.Report
 	}
 	o.busy, o.owed = true, false
 	o.sent++
-	r := proto.CloneOf(about)
+	r := shallowCopy(about)
 	r.Sequence, r.Full, r.Shards = o.sent, o.told == nil, changes(o.told, shards)
 	r.Lineage = p.lineage().Own(r.Full)
 	if p.cfg.Cold != nil {
@@ -429,6 +432,16 @@ func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.Report
 		defer p.tasks.Done()
 		p.send(hostID, r, shards)
 	}()
+}
+
+// shallowCopy shares the lists and maps of a report, which grow with the fleet and go to every host.
+func shallowCopy(r *peerv1.ReportRequest) *peerv1.ReportRequest {
+	out := &peerv1.ReportRequest{}
+	r.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		out.ProtoReflect().Set(field, value)
+		return true
+	})
+	return out
 }
 
 // changes returns the reports that told lacks or has otherwise, and those that are gone.

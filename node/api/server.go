@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -191,7 +192,7 @@ func NewServer(o Options) *Server {
 func newRouter(o Options) *route.Router {
 	r := &route.Router{
 		Peer: o.Forward, PlaceOf: placeOf, OnForward: o.OnForward, Unnamed: o.Unnamed,
-		Self: func() uint64 { return o.Backend.Fleet().Self },
+		Self: sync.OnceValue(func() uint64 { return o.Backend.Fleet().Self }), // Fleet reads every host and link.
 		Partitions: func(ctx context.Context, queue string) int {
 			n, _ := o.Backend.PartitionCount(ctx, queue)
 			return int(n)
