@@ -1,6 +1,10 @@
 package host
 
-import "github.com/tierq/tierq/host/internal/health"
+import (
+	"slices"
+
+	"github.com/tierq/tierq/host/internal/health"
+)
 
 // The methods of RaftHost that tell the health of the fleet's hosts and links (internal/health/DESIGN.md).
 
@@ -51,6 +55,11 @@ func (h *RaftHost) Linked(a, b uint64, port Port) bool {
 	return !v.PeerCut(a, b) && !v.PeerCut(b, a)
 }
 
+// PortCut says whether CutLinks has a link between two hosts to a port, in either direction.
+func (h *RaftHost) PortCut(a, b uint64, port Port) bool {
+	return h.roster.Verdict().PortCut(a, b, string(port))
+}
+
 // PeerCut says whether this host's calls do not reach the peer port of another host, not even by a relay.
 func (h *RaftHost) PeerCut(hostID uint64) bool { return h.roster.PeerCut(hostID) }
 
@@ -71,6 +80,7 @@ func (h *RaftHost) SetStarved(shard uint64, starved bool) {
 }
 
 func exported(links []health.Link) (out []Link) {
+	out = slices.Grow(out, len(links))
 	for _, l := range links {
 		out = append(out, Link{From: l.From, To: l.To, Port: Port(l.Port)})
 	}

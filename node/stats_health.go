@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -37,9 +36,7 @@ var hostStates = []struct{ state, cause string }{
 // reaches says whether a host is alive, and no cut lies between its port and this host's. Neither a stall nor a relay
 // changes that, so the alerts on cut links fire for cut links alone.
 func (n *Node) reaches(other uint64, port host.Port) bool {
-	cut := n.raft.CutLinks()
-	return n.Alive(other) && !slices.Contains(cut, host.Link{From: n.id, To: other, Port: port}) &&
-		!slices.Contains(cut, host.Link{From: other, To: n.id, Port: port})
+	return n.Alive(other) && !n.raft.PortCut(n.id, other, port)
 }
 
 // collectHealth sends the series of the fleet's hosts and links.

@@ -53,6 +53,14 @@ func (v *Verdict) PeerCut(from, to uint64) bool {
 // RaftCut says whether Raft messages between two hosts are lost in either direction.
 func (v *Verdict) RaftCut(a, b uint64) bool { return v.cuts.raft.has(a, b) }
 
+// PortCut says whether Cut has a link between two hosts to a port, in either direction and whatever relays it.
+func (v *Verdict) PortCut(a, b uint64, port string) bool {
+	if port == RaftPort {
+		return v.RaftCut(a, b)
+	}
+	return v.cuts.peer.has(a, b) || v.cuts.peer.has(b, a)
+}
+
 // RaftSlow says whether the Raft link between two hosts is slow.
 func (v *Verdict) RaftSlow(a, b uint64) bool { return v.slow.has(a, b) }
 

@@ -63,9 +63,10 @@ func requireSameVerdict(t *rapid.T, want *listVerdict, got *Verdict, hosts uint6
 	require.Equal(t, want.SlowWrites, got.SlowWrites)
 	for a := range hosts + 1 {
 		for b := range hosts + 1 {
-			peer := Link{a, b, PeerPort}
+			peer, back := Link{a, b, PeerPort}, Link{b, a, PeerPort}
 			if got.RaftCut(a, b) != want.RaftCut(a, b) || got.RaftSlow(a, b) != want.RaftSlow(a, b) ||
-				got.Relay(a, b) != want.relays[peer] ||
+				got.Relay(a, b) != want.relays[peer] || got.PortCut(a, b, RaftPort) != want.RaftCut(a, b) ||
+				got.PortCut(a, b, PeerPort) != (slices.Contains(want.Cut, peer) || slices.Contains(want.Cut, back)) ||
 				got.PeerCut(a, b) != (slices.Contains(want.Cut, peer) && want.relays[peer] == 0) {
 				t.Fatalf("the lookups of hosts %d and %d do not fit %+v", a, b, want)
 			}

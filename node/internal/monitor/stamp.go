@@ -18,9 +18,9 @@ type stamp struct {
 	changed <-chan struct{}
 	// silent holds the ids of the silent hosts.
 	silent string
-	// cut names the cut links.
-	cut string
-	// sick names the hosts that are not healthy, the relays and the slow links.
+	// links is a hash of the cut links, their relays and the slow links.
+	links uint64
+	// sick names the hosts that are not healthy.
 	sick string
 	// farLeaders is a hash of the leaders that no replica here tells of; only in the stamp of a survey.
 	farLeaders uint64
@@ -33,10 +33,7 @@ func (h *Host) stamp() stamp {
 			s.silent += string(binary.AppendUvarint(nil, other.ID))
 		}
 	}
-	if cut := h.Raft.CutLinks(); len(cut) > 0 {
-		s.cut = fmt.Sprint(cut)
-	}
-	s.sick = h.sickness(s.view)
+	s.links, s.sick = h.hashLinks(), h.sickness(s.view)
 	return s
 }
 
@@ -47,13 +44,25 @@ func (h *Host) sickness(v *catalog.View) (text string) {
 			text += fmt.Sprintln(other.ID, c.State, c.Cause)
 		}
 	}
-	for _, l := range h.Raft.CutLinks() {
-		text += fmt.Sprintln(h.Raft.Relay(l.From, l.To))
-	}
-	if slow := h.Raft.SlowLinks(); len(slow) > 0 {
-		text += fmt.Sprint(slow)
-	}
 	return text
+}
+
+var linkSeed = maphash.MakeSeed()
+
+// hashLinks formats nothing, because a cut between two zones has thousands of links.
+func (h *Host) hashLinks() (sum uint64) {
+	type state struct {
+		link  host.Link
+		relay uint64
+		slow  bool
+	}
+	for _, l := range h.Raft.CutLinks() {
+		sum += maphash.Comparable(linkSeed, state{link: l, relay: h.Raft.Relay(l.From, l.To)})
+	}
+	for _, l := range h.Raft.SlowLinks() {
+		sum += maphash.Comparable(linkSeed, state{link: l, slow: true})
+	}
+	return sum
 }
 
 const (
