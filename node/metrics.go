@@ -107,7 +107,7 @@ func (n *Node) collectSleeping(ch chan<- prometheus.Metric) {
 
 var descMoves = prometheus.NewDesc("tierq_replica_moves",
 	"Replicas in the fleet that must be replaced, by state: moving (under way), planned (waiting), or "+
-		"blocked (no host can take the replica).", []string{"state"}, nil)
+		"blocked (no host can take the replica, or its partition has no quorum).", []string{"state"}, nil)
 
 var descDamaged = prometheus.NewDesc("tierq_replicas_damaged",
 	"Replicas with damaged data on this host's disk. Such a replica stops or gives up leading, and is "+
@@ -117,6 +117,12 @@ var descDamaged = prometheus.NewDesc("tierq_replicas_damaged",
 func (n *Node) collectMoves(ch chan<- prometheus.Metric) {
 	v := n.member.View()
 	count := map[string]int{"moving": len(v.Moves()), "planned": 0, "blocked": 0}
+	for _, m := range v.Moves() {
+		if n.raft.MoveBlocked(v, m) != "" {
+			count["moving"]--
+			count["blocked"]++
+		}
+	}
 	for _, m := range n.raft.Planned() {
 		if m.Possible() {
 			count["planned"]++

@@ -300,6 +300,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQHostsCutApart", series: `tierq_link_state{state="cut"}`, bad: 1, absent: true},
 		{alert: "TierQLinkSlow", series: `tierq_link_state{state="slow"}`, bad: 1, patience: 1, absent: true},
 		{alert: "TierQReplicaNotReplaced", series: `tierq_replica_moves.*blocked`, bad: 1},
+		{alert: "TierQDiskFilling", series: `tierq_disk_headroom_bytes`, good: 1e9, bad: -1, patience: 9},
 		{alert: "TierQDiskLow", series: `tierq_disk_low`, bad: 1},
 		{alert: "TierQSlowDisk", series: `tierq_wal_fsync_seconds_bucket.*Inf`, perMinute: 100},
 		{alert: "TierQClockDisputed", series: `tierq_clock_disputed`, bad: 1},

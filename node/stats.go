@@ -290,6 +290,9 @@ var (
 	descLow = prometheus.NewDesc("tierq_disk_low",
 		"1 while this host's data disk is nearly full. Partitions with a full replica here then refuse "+
 			"publishes.", nil, nil)
+	descHeadroom = prometheus.NewDesc("tierq_disk_headroom_bytes",
+		"How many more bytes this host can store before its data disk counts as filling up; negative from then on.",
+		nil, nil)
 	descInodes = prometheus.NewDesc("tierq_disk_free_inodes_ratio",
 		"The share of the data disk's inodes that is free. Absent if the file system has no fixed number of inodes.",
 		nil, nil)
@@ -328,6 +331,7 @@ func bit(b bool) float64 {
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descInodes
+	ch <- descHeadroom
 	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descDisputed, descLow, descPeer, descQuorum, descCopies, descVoters, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
@@ -365,6 +369,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descDisputed, bit(clock.Disputed))
 	disk := n.raft.DiskReading()
 	gauge(descLow, bit(disk.Low))
+	headroom, _ := n.raft.Headroom(n.id)
+	gauge(descHeadroom, float64(headroom))
 	if disk.TotalInodes > 0 {
 		gauge(descInodes, float64(disk.FreeInodes)/float64(disk.TotalInodes))
 	}

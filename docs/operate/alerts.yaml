@@ -167,6 +167,13 @@ groups:
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}."
           runbook_url: docs/operate/runbook.md#rb-10
+      - alert: TierQDiskFilling
+        expr: tierq_disk_headroom_bytes < 0
+        for: 10m
+        labels: {severity: warn}
+        annotations:
+          summary: "The data disk of {{ $labels.instance }} is filling up."
+          runbook_url: docs/operate/runbook.md#rb-5
       - alert: TierQDiskLow
         expr: tierq_disk_low == 1
         labels: {severity: page}

@@ -33,6 +33,7 @@ var brokenFleets = []situation{
 	{name: "cut ports", run: adviseOnCutPorts},
 	{name: "stalled server", run: adviseOnAStalledServer},
 	{name: "no place", run: adviseWithoutPlace},
+	{name: "short of space", run: adviseOnLackOfSpace},
 	{name: "lost reads", run: adviseOnLostReads},
 	{name: "missing trail", run: adviseOnAMissingTrail},
 }

@@ -73,11 +73,13 @@ var drills = []drill{
 	{"RB-2", []string{"look", "check", "rebuild", "over"}, drillUndecided, forged, "undecided"},
 	{"RB-2", []string{"check", "over"}, drillOutvoted, forged, "outvoted"},
 	{"RB-5", []string{"look", "purge", "over"}, drillDiskLow, long, ""},
+	{"RB-5", []string{"advice", "rebalance", "over"}, drillFillingDisk, long, "filling"},
 	{"RB-6", []string{"look", "replace", "over"}, drillWitnessLost, long, "replaced"},
 	{"RB-7", []string{"save", "verify", "start", "restore", "resume", "over"}, drillBothLost, long, ""},
 	{"RB-8", []string{"look", "stop", "plan", "take", "new-fleet", "over"}, drillNewestLost, long, ""},
 	{"RB-8", []string{"look", "stop", "plan", "take", "in-place", "over"}, drillNewestLostInPlace, long, "in-place"},
 	{"RB-9", []string{"look", "join", "lost", "drain", "over"}, drillHostReplaced, long, ""},
+	{"RB-31", []string{"look", "lost", "stop", "plan", "restore", "spread", "over"}, drillNineHosts, rare, ""},
 	{"RB-10", []string{"look", "rotate", "over"}, drillCertificates, long, ""},
 	{"RB-12", []string{"look", "over"}, drillSlowDisk, long, ""},
 	{"RB-18", []string{"look", "over"}, drillTwin, long, "twin"},
@@ -146,8 +148,7 @@ type drilling struct {
 // its own hosts, and runs beside other drills.
 func runDrill(t *testing.T, f *rig.Fleet, d drill) {
 	t.Helper()
-	sections := runbook.Read(t)
-	s := sections[slices.IndexFunc(sections, func(s *runbook.Section) bool { return s.ID == d.section })]
+	s := readSection(t, d.section)
 	name := strings.TrimSuffix(d.section+"-"+d.name, "-")
 	t.Run(name, func(t *testing.T) {
 		if f == nil {
@@ -164,6 +165,11 @@ func runDrill(t *testing.T, f *rig.Fleet, d drill) {
 		d.run(r)
 		require.Equal(t, slices.Sorted(slices.Values(d.blocks)), slices.Sorted(maps.Keys(r.ran)), "the blocks that it ran")
 	})
+}
+
+func readSection(t *testing.T, id string) *runbook.Section {
+	sections := runbook.Read(t)
+	return sections[slices.IndexFunc(sections, func(s *runbook.Section) bool { return s.ID == id })]
 }
 
 // use binds the variables that are a fleet's. The fleet reports to the drill's test from now on.

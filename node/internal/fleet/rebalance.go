@@ -20,13 +20,17 @@ func (hs *Hosts) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, er
 	}
 	plan := hs.raft.Rebalancing(v)
 	out := api.Rebalanced{Notes: hs.diskNotes(v, plan)}
+	blocked := ""
 	for _, m := range v.Moves() {
-		if hs.raft.MoveBlocked(v, m) == "" {
+		if reason := hs.raft.MoveBlocked(v, m); reason == "" {
 			out.UnderWay++
+		} else {
+			blocked = reason
 		}
 	}
-	if blocked := len(v.Moves()) - out.UnderWay; blocked > 0 {
-		out.Notes = append(out.Notes, fmt.Sprintf("%d moves are blocked: `tierq host list --moves` says why", blocked))
+	if blocked != "" {
+		out.Notes = append(out.Notes, fmt.Sprintf("%d moves are blocked, such as one because %s",
+			len(v.Moves())-out.UnderWay, blocked))
 	}
 	for _, planned := range plan {
 		out.Moves = append(out.Moves, plannedMove(v, planned))
