@@ -156,8 +156,10 @@ func (s *voters) others() []Replica { return slices.Concat(s.full, s.witnesses) 
 func (s *voters) replace(b Replica) Planned {
 	out := Planned{Shard: ShardID, From: b.ID, FromHost: b.HostID, Why: s.why(b)}
 	enough := len(s.full) >= s.target || len(s.full) == 2 && len(s.witnesses) > 0 && s.fullLive < 3
+	// With two bad voters, the first must leave before the second successor has a seat.
+	seatless := len(s.p.Seats()) >= MaxCatalogVoters
 	switch {
-	case enough && s.p.without(b) == nil:
+	case (enough || seatless) && s.p.without(b) == nil:
 		out.Narrows = true
 		return out
 	case enough:
