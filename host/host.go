@@ -143,6 +143,8 @@ func (h *RaftHost) startTasks() {
 		})
 	})
 	h.tasks.Go(h.crashes.Run)
+	h.tasks.Go(h.transfer.TakeFromBadLinks)
+	h.tasks.Go(h.transfer.GiveCatalogBack)
 	h.tasks.Go(h.transport.Receiver.Run)
 	h.tasks.Go(h.storage.Disk.KeepReserve)
 	h.tasks.Go(func(ctx context.Context) {

@@ -64,6 +64,9 @@ func (m *monitor) run(ctx context.Context) {
 		last = now
 		m.measure(now, awake)
 		was, is := m.roster.Judge()
+		if is.Of(m.HostID).Cause == health.Links {
+			m.tracker.NoteBadLinks()
+		}
 		wasSkewed := skewed
 		if skewed = m.engine.Clock.Skewed(); skewed != wasSkewed {
 			m.peers.ReportSoon()

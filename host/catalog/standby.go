@@ -35,7 +35,7 @@ func (s *State) setStandby(c *SetStandby, r *Result) (bool, *refusal) {
 		return false, refuse(code.InvalidArgument, "host %d is a witness, which stores no messages: name a full host", h.ID)
 	case !s.d.hasRegularHost(h.ID):
 		return false, refuse(code.InvalidArgument, "host %d is the last active full host that is not a standby: add "+
-			"a host, or run `tierq host standby HOST --off` for another one first", h.ID)
+			"a host, or remove the mark of another standby first", h.ID)
 	default:
 		s.d.standbys[h.ID] = true
 	}

@@ -236,7 +236,10 @@ func (d *CrashDetector) candidates(hostID uint64, agree, begun map[uint64]bool) 
 		if r, led := p.Replica(leader); !ok || !led || r.HostID != hostID {
 			continue
 		}
-		s := candidate{shard: run.Shard, run: run, oldLeader: leader, term: term, standings: d.standings.Of(run.Shard)}
+		s := candidate{
+			shard: run.Shard, run: run, oldLeader: leader, term: term, standings: d.standings.Of(run.Shard),
+			standby: d.roster.Catalog().Standby,
+		}
 		if s.setRank(p, agree) {
 			begun[run.Shard] = true
 			out = append(out, s)

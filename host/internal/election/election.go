@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
@@ -30,6 +31,7 @@ type Options struct {
 // term meanwhile, Raft ignores the message.
 func campaign(e *engine.Engine, s candidate, term uint64) {
 	e.Log.Debug("an election begins at once", zap.Uint64("shard", s.shard), zap.Uint64("term", term))
+	deferrals.Of(s.run).waive(time.Now())
 	e.Inject(raftpb.Message{
 		Type: raftpb.TimeoutNow, ShardID: s.shard, To: uint64(s.run.ID), From: uint64(s.oldLeader), Term: term,
 	})

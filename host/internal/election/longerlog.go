@@ -2,6 +2,7 @@ package election
 
 import (
 	"sync"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
@@ -67,10 +68,11 @@ func (o *Observer) noteCandidate(m *raftpb.Message) {
 }
 
 // Sent looks at the messages that the engine sends. If a replica rejects a candidate because of a shorter log, Sent
-// makes that replica campaign at once.
+// makes that replica campaign at once. Sent may change a standby's vote requests in place.
 func (o *Observer) Sent(messages []raftpb.Message) {
 	for i := range messages {
 		m := &messages[i]
+		o.deferToOthers(m)
 		if !m.Reject || m.Type != raftpb.RequestVoteResp && m.Type != raftpb.RequestPreVoteResp {
 			continue
 		}
@@ -81,6 +83,7 @@ func (o *Observer) Sent(messages []raftpb.Message) {
 			continue
 		}
 		if run, err := o.engine.FullReplica(m.ShardID); err == nil && ballots.Of(run).refused(m) {
+			deferrals.Of(run).waive(time.Now())
 			o.engine.Inject(raftpb.Message{
 				Type: raftpb.TimeoutNow, ShardID: m.ShardID, To: m.From, From: m.To, Term: m.Term,
 			})

@@ -7,20 +7,24 @@ import (
 
 	"github.com/tierq/tierq/host/internal/engine"
 	"github.com/tierq/tierq/host/internal/env"
+	"github.com/tierq/tierq/host/internal/fleetview"
+	"github.com/tierq/tierq/host/internal/quarantine"
 	"github.com/tierq/tierq/host/internal/tracker"
 )
 
 // Observer watches the Raft messages of this host, and speeds up the elections that dragonboat would leave to a
-// timeout. It changes and drops no message.
+// timeout. It drops no message, and changes only the vote requests of a standby.
 type Observer struct {
 	*env.Env
-	engine  *engine.Engine
-	tracker *tracker.Tracker
+	engine    *engine.Engine
+	roster    *fleetview.Roster
+	standings *quarantine.Table
+	tracker   *tracker.Tracker
 }
 
 // NewObserver returns an Observer. The transport must call Received and Sent.
 func NewObserver(e *env.Env, o Options) *Observer {
-	return &Observer{Env: e, engine: o.Engine, tracker: o.Tracker}
+	return &Observer{Env: e, engine: o.Engine, roster: o.Roster, standings: o.Standings, tracker: o.Tracker}
 }
 
 // Received takes a message that the engine is about to get. It does not block.
@@ -38,6 +42,9 @@ const timeoutNowEvery = 25 * time.Millisecond
 func (o *Observer) repeatTimeoutNow(m *raftpb.Message) {
 	if m.Type != raftpb.TimeoutNow {
 		return
+	}
+	if run, ok := o.engine.Replica(m.ShardID); ok {
+		deferrals.Of(run).waive(time.Now()) // The leader has chosen this replica.
 	}
 	again := raftpb.Message{Type: m.Type, ShardID: m.ShardID, To: m.To, From: m.From, Term: m.Term}
 	end := time.Now().Add(time.Duration(o.ElectionTicks) * o.RTT / 2)

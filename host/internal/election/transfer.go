@@ -152,15 +152,26 @@ func (t *LeaderTransfer) awaitApplied(ctx context.Context, run *engine.Replica) 
 	task.Pause(ctx, 2*time.Duration(t.HeartbeatTicks)*t.RTT)
 }
 
-// Successor returns the other full replica with the longest log that could lead now; 0 if there is none.
-func (t *LeaderTransfer) Successor(run *engine.Replica) (to queue.ReplicaID) {
+// Successor returns the other full replica with the longest log that could lead now; 0 if there is none. It is a
+// standby's replica only if no preferred one could lead.
+func (t *LeaderTransfer) Successor(run *engine.Replica) queue.ReplicaID {
+	if t.roster.Catalog().HasStandby() {
+		if to := t.longestLog(run, func(r catalog.Replica) bool { return t.preferred(run.Shard, r) }); to != 0 {
+			return to
+		}
+	}
+	return t.longestLog(run, func(catalog.Replica) bool { return true })
+}
+
+// longestLog is Successor among the replicas that pass a filter.
+func (t *LeaderTransfer) longestLog(run *engine.Replica, pass func(catalog.Replica) bool) (to queue.ReplicaID) {
 	p, _ := t.roster.Placement(run.Shard)
 	var most uint64
 	for _, r := range p.Replicas {
 		if r.ID == run.ID || r.Birth == catalog.BirthWitness || r.State != catalog.ReplicaStarted || !r.Votes() {
 			continue
 		}
-		if !t.standings.Stays(run.Shard, r.ID) || t.standings.Withholds(run.Shard, r.ID) {
+		if !t.standings.Stays(run.Shard, r.ID) || t.standings.Withholds(run.Shard, r.ID) || !pass(r) {
 			continue
 		}
 		report, ok := t.peers.Reported(r.HostID, run.Shard)
@@ -185,6 +196,11 @@ func (t *LeaderTransfer) TakeFromUnreachable() {
 		// judged to be cut off from the fleet. Without this condition, two hosts that cannot hear each other would each
 		// blame the other, and take the leadership back and forth.
 		c := t.roster.Condition(leaderHost)
+		// A standby asks only if the leader is cut off from the fleet, and no other replica can take its place.
+		if t.roster.Catalog().Standby(t.HostID) &&
+			(c.State != health.CutOff || regularCanLead(t.roster, t.standings, run.Shard, leader)) {
+			continue
+		}
 		if t.roster.PeerCut(leaderHost) && (c.Heard || c.State == health.CutOff) && t.canTakeLead(run, leaderHost) {
 			if err := t.engine.RequestTransfer(run.Shard, run.ID); err != nil {
 				t.Log.Debug("the leadership transfer is not requested", zap.Uint64("shard", run.Shard), zap.Error(err))

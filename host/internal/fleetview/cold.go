@@ -43,7 +43,8 @@ func (r *Roster) coldLeader(shard, knownTerm uint64) (leader queue.ReplicaID, te
 	for _, v := range r.Catalog().Turns(shard, mayLead) {
 		note := noteOf(v)
 		order, cut := CompareLogs(note, best), r.PeerCut(v.HostID) || r.Verdict().Of(v.HostID).Sick()
-		preferred := !cut && (bestIsCut || note.Leader == uint64(v.ID))
+		// Standbys have the last turns, and do not keep a shard that they have led.
+		preferred := !cut && (bestIsCut || note.Leader == uint64(v.ID) && !r.Catalog().Standby(v.HostID))
 		if leader == 0 || order > 0 || order == 0 && preferred {
 			leader, best, bestIsCut = v.ID, note, cut
 		}

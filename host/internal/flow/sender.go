@@ -113,6 +113,23 @@ func (s *Sender) offerLocked(l *lane, m *raftpb.Message, now time.Time) {
 
 func (s *Sender) farBehind(f *follower) bool { return f.acked.index+s.opts.FarBehind < f.commit }
 
+// FarBehind reports whether a follower is known to lack more than Options.FarBehind committed entries.
+func (s *Sender) FarBehind(shard, replica uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.findLocked(shard, replica)
+	return f != nil && s.farBehind(f)
+}
+
+// Has reports whether a follower has acknowledged the entries up to an index in a term. It is also true once this host
+// has led in a later term, because the follower will then get no more messages of that term.
+func (s *Sender) Has(shard, replica, term, index uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.findLocked(shard, replica)
+	return f != nil && (f.term > term || f.term == term && f.acked.index >= index)
+}
+
 // scheduleLocked gives a follower a turn on its lane if there is something to send, unless the follower gathers.
 func (s *Sender) scheduleLocked(f *follower, now time.Time) (gathers bool) {
 	entries := f.hasPiece(s.opts.WindowPieces)

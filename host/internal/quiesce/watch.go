@@ -119,7 +119,7 @@ func (w *watcher) yields(run *engine.Replica) bool {
 		alive[id] = c.alive
 	}
 	p, _ := w.roster.Placement(run.Shard)
-	if election.GoesFirst(p, run, leader, w.standings.Of(run.Shard), alive) {
+	if election.GoesFirst(p, run, leader, w.standings.Of(run.Shard), alive, w.roster.Catalog().Standby) {
 		return false
 	}
 	w.next = min(w.next, due)

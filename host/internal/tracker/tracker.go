@@ -3,6 +3,7 @@ package tracker
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -40,6 +41,10 @@ type Tracker struct {
 	peers     *peer.Peers
 	roster    *fleetview.Roster
 	standings *quarantine.Table
+
+	// badLinksUntil is the uptime until which this host's own links count as bad, and suspectUntil the same for
+	// links that may be bad.
+	badLinksUntil, suspectUntil atomic.Int64
 
 	mu     sync.Mutex
 	shards map[uint64]*shardProgress

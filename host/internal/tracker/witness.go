@@ -4,6 +4,9 @@ package tracker
 // They may go once every full follower that is in sync has them on disk. One follower is not enough, because that one
 // may be new and have no vote yet.
 func (t *Tracker) TrySendToWitness(shard, term, index uint64) bool {
+	if t.AwaitsSuccessor(shard, term, index, 0) {
+		return false
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.shardLocked(shard)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue"
 )
@@ -33,15 +34,18 @@ type witnessTransport struct {
 
 // GetConnection implements raftio.ITransport.
 func (t *witnessTransport) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
-	conn, err := t.ITransport.GetConnection(ctx, target)
+	loss := &lossWatch{}
+	conn, err := t.ITransport.GetConnection(network.WithDialHook(ctx, loss.dialled), target)
 	if err != nil {
 		return nil, err
 	}
-	return newWitnessConn(t.transport, conn), nil
+	c := newWitnessConn(t.transport, conn)
+	c.loss = loss
+	return c, nil
 }
 
 func newWitnessConn(t *Factory, conn raftio.IConnection) *witnessConn {
-	c := &witnessConn{t: t, conn: conn, held: make(map[uint64][]raftpb.Message)}
+	c := &witnessConn{t: t, conn: conn, loss: &lossWatch{}, held: make(map[uint64][]raftpb.Message)}
 	c.ctx, c.cancel = context.WithCancel(t.Tasks.Context())
 	return c
 }
@@ -58,6 +62,7 @@ type witnessConn struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
+	loss   *lossWatch
 
 	sendMu waitlock.Mutex // is held while a batch is sent, and guards the next two fields
 	conn   raftio.IConnection
@@ -138,6 +143,7 @@ func lastOf(m *raftpb.Message) uint64 { return m.LogIndex + uint64(len(m.Entries
 // holdOne queues a Replicate for a witness, and returns true. It returns false if the message may go now: no earlier
 // message of the shard waits, and this host and all in-sync followers have its entries on disk.
 func (c *witnessConn) holdOne(m *raftpb.Message, batch raftpb.MessageBatch) bool {
+	c.lookForLoss()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queued, waits := c.held[m.ShardID]
@@ -182,6 +188,7 @@ func (c *witnessConn) release(ctx context.Context, shard uint64) {
 		c.mu.Unlock()
 		c.t.awaitSaved(ctx, &first)
 		c.t.tracker.Await(ctx, shard, first.Term, lastOf(&first), true)
+		c.awaitSuccessor(ctx, &first)
 		c.pause(ctx, &first)
 		err := ctx.Err() // A host that is stopping sends no message that still had to wait.
 		if err == nil {
@@ -191,6 +198,15 @@ func (c *witnessConn) release(ctx context.Context, shard uint64) {
 			c.mu.Lock()
 			delete(c.held, shard)
 			c.mu.Unlock()
+			return
+		}
+	}
+}
+
+// awaitSuccessor waits while this host's links are bad, and a follower that could take over lacks a message's entries.
+func (c *witnessConn) awaitSuccessor(ctx context.Context, m *raftpb.Message) {
+	for began := time.Now(); ctx.Err() == nil; task.Pause(ctx, witnessPause) {
+		if c.lookForLoss(); !c.t.tracker.AwaitsSuccessor(m.ShardID, m.Term, lastOf(m), time.Since(began)) {
 			return
 		}
 	}
