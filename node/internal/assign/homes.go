@@ -14,7 +14,7 @@ const (
 	missingFor = 3 * time.Second
 	// laggingFor is how long a lagging home gets to recover. All homes are starved just after a time without a leader.
 	laggingFor = time.Second
-	// ReleaseFor is how long a sick home has to hand its groups over by itself, which repeats no delivery.
+	// ReleaseFor is how long a sick home or a standby has to hand its groups over by itself, which repeats no delivery.
 	ReleaseFor = 3 * time.Second
 	// replaceEvery bounds how often one group's home is proposed to be replaced.
 	replaceEvery = time.Second
@@ -75,7 +75,7 @@ func patience(f Fitness) time.Duration {
 		return missingFor
 	case Lagging:
 		return laggingFor
-	case Sick:
+	case Sick, Standby:
 		return ReleaseFor
 	}
 	return 0
@@ -126,9 +126,9 @@ type origin struct {
 	fit     time.Time // since when; zero: it is not
 }
 
-// Release returns the groups that this replica should hand over now: all of them while it is sick, and else those
-// whose former home has recovered. A group does not return to a host that had ended, because a rolling restart would
-// then move every group once more.
+// Release returns the groups that this replica should hand over now: all of them while it is sick or a standby,
+// and else those whose former home has recovered. A group does not return to a host that had ended, because a rolling
+// restart would then move every group once more.
 func (o *Origins) Release(now time.Time, s Shard, groups []queue.GroupInfo) (moves []Move) {
 	self := s.Of(s.Self)
 	var seen map[queue.GroupID]queue.ReplicaID
@@ -146,7 +146,7 @@ func (o *Origins) Release(now time.Time, s Shard, groups []queue.GroupInfo) (mov
 		if from.replica != 0 {
 			origins = with(origins, g.ID, from)
 		}
-		if self.Fitness == Sick {
+		if self.Fitness == Sick || self.Fitness == Standby {
 			to = s.better(g.Name, self)
 		}
 		if to != 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 // Elections know nothing of whose turn it is to lead, so a leader hands over once things are calm. A leader that is
-// sick hands over at once.
+// sick or a standby hands over at once.
 const (
 	// balanceAfter is how long a host leads before it hands over: a fleet that has just lost a host, or got it back, is
 	// left alone.
@@ -36,8 +36,10 @@ func (r Replica) level(applied queue.Index) bool {
 type HandOver struct {
 	// To is 0 if there is no attempt.
 	To queue.ReplicaID
-	// Evicts says that the leader is unfit.
+	// Evicts says that the leader is unfit, or a standby.
 	Evicts bool
+	// Standby says that the leader hands over only because it is a standby.
+	Standby bool
 }
 
 // Lead is what a leader remembers about handing over. The zero value is ready to use. Not safe for concurrent use.
@@ -99,7 +101,7 @@ func (l *Lead) Next(now time.Time, s Shard, turn func() queue.ReplicaID) HandOve
 			return r.ID != s.Self && r.Fitness > self.Fitness && r.level(self.Applied)
 		})
 		if len(to) > 0 && !now.Before(l.evict.next) {
-			l.attempt = HandOver{To: to[s.ID%uint64(len(to))].ID, Evicts: true}
+			l.attempt = HandOver{To: to[s.ID%uint64(len(to))].ID, Evicts: true, Standby: self.Fitness == Standby}
 		}
 		return l.attempt
 	}

@@ -23,6 +23,8 @@ const (
 	Lagging
 	// Sick: the replica serves, but its host is slow or cut off, or its link with the leader is slow.
 	Sick
+	// Standby: the replica is on a standby host, and is not sick. It keeps work only while no other replica can take it.
+	Standby
 	// Recovering: the host was sick a short time ago. The replica gets work only if no replica is fit.
 	Recovering
 	// Fit: nothing is known against the replica.
@@ -30,7 +32,7 @@ const (
 )
 
 func (f Fitness) String() string {
-	return [...]string{"lost", "missing", "lagging", "sick", "recovering", "fit"}[f]
+	return [...]string{"lost", "missing", "lagging", "sick", "standby", "recovering", "fit"}[f]
 }
 
 // Serves says whether the replica can serve, however slowly.
@@ -88,9 +90,13 @@ func (s Shard) Home(group string) queue.ReplicaID {
 	return s.byHash(group, s.best(func(Replica) bool { return true }))
 }
 
-// better is Home among the replicas that are fitter than one.
+// better is Home among the replicas that are fitter than one. A standby serves well, so its groups wait until another
+// replica has caught up.
 func (s Shard) better(group string, than Replica) queue.ReplicaID {
-	return s.byHash(group, s.best(func(r Replica) bool { return r.Fitness > than.Fitness && !r.Ends }))
+	return s.byHash(group, s.best(func(r Replica) bool {
+		ready := than.Fitness != Standby || r.level(s.Of(s.Self).Applied) && !r.Starved
+		return r.Fitness > than.Fitness && !r.Ends && ready
+	}))
 }
 
 func (s Shard) byHash(name string, among []Replica) queue.ReplicaID {
