@@ -67,6 +67,8 @@ func (b *balancer) takeResult(now time.Time) {
 		case err != nil:
 			b.log.Info("leadership not handed over: this host leads on", to, zap.Duration("again_in", pause),
 				zap.Error(err))
+		case attempt.Standby:
+			b.log.Info("this standby has given the leadership back", event.Is("leader-moved"), to)
 		case attempt.Evicts:
 			b.log.Info("this host is degraded, and has transferred the leadership", event.Is("leader-evicted"), to)
 		default:
@@ -98,9 +100,12 @@ const homesAtOnce = 16
 func (b *balancer) replaceHome(ctx context.Context, m assign.Move) {
 	g := m.Group
 	b.metrics.homesReplaced.Inc()
-	if m.From > assign.Missing {
+	switch {
+	case m.From == assign.Standby:
+		b.log.Info("home is a standby: proposing another one", append(fieldsOf(m), event.Is("home-returned"))...)
+	case m.From > assign.Missing:
 		b.log.Info("home is too slow: proposing another one", append(fieldsOf(m), event.Is("home-evicted"))...)
-	} else {
+	default:
 		b.log.Info("home is silent: proposing another one", append(fieldsOf(m), event.Is("home-silent"))...)
 	}
 	res, err := b.propose(ctx, &queue.Home{
@@ -129,10 +134,13 @@ func (b *balancer) releaseHomes(ctx context.Context, now time.Time, s assign.Sha
 	}
 	to := make(map[string]queue.ReplicaID, len(moves))
 	for _, m := range moves {
-		if to[m.Group.Name] = m.To; m.From == assign.Sick {
+		switch to[m.Group.Name] = m.To; m.From {
+		case assign.Sick:
 			b.log.Info("this host is degraded, and moves a group to another home",
 				append(fieldsOf(m), event.Is("home-evicted"))...)
-		} else {
+		case assign.Standby:
+			b.log.Info("this standby gives a group back", append(fieldsOf(m), event.Is("home-returned"))...)
+		default:
 			b.log.Info("a group returns to its former home", append(fieldsOf(m), event.Is("home-returned"))...)
 		}
 	}

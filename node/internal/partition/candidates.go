@@ -34,6 +34,9 @@ func (c *candidates) now() assign.Shard {
 		if r.Fitness == assign.Missing && time.Now().Before(c.expectUntil) {
 			r.Fitness = assign.Fit
 		}
+		if c.fleet.View().Standby(f.Host) {
+			r.Fitness = min(r.Fitness, assign.Standby)
+		}
 		if r.ID == c.self {
 			r.Applied = c.reader.Meta().Applied
 			r.Last, r.Known = r.Applied, true

@@ -139,6 +139,9 @@ func (r hostRaft) Lags(f Replica) bool {
 	if r.h.Standing(r.shard, f.Replica).Quarantined {
 		return true
 	}
+	if r.h.Catalog().Standby(f.Host) {
+		return false // A standby is always somewhat behind, and has its own metric and check.
+	}
 	report, ok := r.h.Peers().Reported(f.Host, r.shard)
 	return ok && report.Replica == uint64(f.Replica) &&
 		r.level.behind(queue.Index(report.LastIndex), reportsAge, r.h.Clock().Boot())
