@@ -72,7 +72,9 @@ type ListHostsResponse struct {
 	// The partitions that do not have their queue's layout yet.
 	PartitionsChanging uint32 `protobuf:"varint,7,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
 	// Absent in `tierq dev`, during an upgrade, and while the answering host's clock is refused.
-	Backup        *BackupStatus `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
+	Backup *BackupStatus `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
+	// Absent if the fleet has no standby.
+	Standby       *StandbyStatus `protobuf:"bytes,50,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -159,6 +161,13 @@ func (x *ListHostsResponse) GetPartitionsChanging() uint32 {
 func (x *ListHostsResponse) GetBackup() *BackupStatus {
 	if x != nil {
 		return x.Backup
+	}
+	return nil
+}
+
+func (x *ListHostsResponse) GetStandby() *StandbyStatus {
+	if x != nil {
+		return x.Standby
 	}
 	return nil
 }
@@ -278,7 +287,9 @@ type FleetHost struct {
 	// How many bytes the host must free to have room again. 0 if the host does not say.
 	ExcessBytes uint64 `protobuf:"varint,41,opt,name=excess_bytes,json=excessBytes,proto3" json:"excess_bytes,omitempty"`
 	// Rebalance would move replicas off this host, because it is short of space and other hosts have room.
-	Relievable    bool `protobuf:"varint,42,opt,name=relievable,proto3" json:"relievable,omitempty"`
+	Relievable bool `protobuf:"varint,42,opt,name=relievable,proto3" json:"relievable,omitempty"`
+	// As in Host.
+	Standby       bool `protobuf:"varint,50,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,6 +467,13 @@ func (x *FleetHost) GetExcessBytes() uint64 {
 func (x *FleetHost) GetRelievable() bool {
 	if x != nil {
 		return x.Relievable
+	}
+	return false
+}
+
+func (x *FleetHost) GetStandby() bool {
+	if x != nil {
+		return x.Standby
 	}
 	return false
 }
@@ -1671,8 +1689,8 @@ var File_tierq_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x14tierq/v1/fleet.proto\x12\btierq.v1\x1a\x15tierq/v1/backup.proto\"\x12\n" +
-	"\x10ListHostsRequest\"\xec\x02\n" +
+	"\x14tierq/v1/fleet.proto\x12\btierq.v1\x1a\x15tierq/v1/backup.proto\x1a\x16tierq/v1/standby.proto\"\x12\n" +
+	"\x10ListHostsRequest\"\x9f\x03\n" +
 	"\x11ListHostsResponse\x12)\n" +
 	"\x05hosts\x18\x01 \x03(\v2\x13.tierq.v1.FleetHostR\x05hosts\x12+\n" +
 	"\x05moves\x18\x02 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\x12&\n" +
@@ -1681,14 +1699,15 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\fnew_replicas\x18\x05 \x01(\rR\vnewReplicas\x12#\n" +
 	"\rnew_witnesses\x18\x06 \x01(\rR\fnewWitnesses\x12/\n" +
 	"\x13partitions_changing\x18\a \x01(\rR\x12partitionsChanging\x12.\n" +
-	"\x06backup\x18\b \x01(\v2\x16.tierq.v1.BackupStatusR\x06backup\"\x7f\n" +
+	"\x06backup\x18\b \x01(\v2\x16.tierq.v1.BackupStatusR\x06backup\x121\n" +
+	"\astandby\x182 \x01(\v2\x17.tierq.v1.StandbyStatusR\astandby\"\x7f\n" +
 	"\n" +
 	"HostRepair\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\x04R\x04host\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x13\n" +
 	"\x05in_ms\x18\x03 \x01(\x04R\x04inMs\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xd6\x04\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xf0\x04\n" +
 	"\tFleetHost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -1715,7 +1734,8 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\fexcess_bytes\x18) \x01(\x04R\vexcessBytes\x12\x1e\n" +
 	"\n" +
 	"relievable\x18* \x01(\bR\n" +
-	"relievable\"\xfd\x01\n" +
+	"relievable\x12\x18\n" +
+	"\astandby\x182 \x01(\bR\astandby\"\xfd\x01\n" +
 	"\vReplicaMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -1859,39 +1879,41 @@ var file_tierq_v1_fleet_proto_goTypes = []any{
 	(*ListEventsResponse)(nil),      // 22: tierq.v1.ListEventsResponse
 	nil,                             // 23: tierq.v1.FleetEvent.DetailsEntry
 	(*BackupStatus)(nil),            // 24: tierq.v1.BackupStatus
+	(*StandbyStatus)(nil),           // 25: tierq.v1.StandbyStatus
 }
 var file_tierq_v1_fleet_proto_depIdxs = []int32{
 	3,  // 0: tierq.v1.ListHostsResponse.hosts:type_name -> tierq.v1.FleetHost
 	4,  // 1: tierq.v1.ListHostsResponse.moves:type_name -> tierq.v1.ReplicaMove
 	2,  // 2: tierq.v1.ListHostsResponse.repairs:type_name -> tierq.v1.HostRepair
 	24, // 3: tierq.v1.ListHostsResponse.backup:type_name -> tierq.v1.BackupStatus
-	4,  // 4: tierq.v1.RebalanceResponse.moves:type_name -> tierq.v1.ReplicaMove
-	15, // 5: tierq.v1.RebalanceResponse.leaders:type_name -> tierq.v1.LeaderMove
-	23, // 6: tierq.v1.FleetEvent.details:type_name -> tierq.v1.FleetEvent.DetailsEntry
-	21, // 7: tierq.v1.ListEventsResponse.events:type_name -> tierq.v1.FleetEvent
-	0,  // 8: tierq.v1.FleetService.ListHosts:input_type -> tierq.v1.ListHostsRequest
-	7,  // 9: tierq.v1.FleetService.CreateJoinToken:input_type -> tierq.v1.CreateJoinTokenRequest
-	9,  // 10: tierq.v1.FleetService.DrainHost:input_type -> tierq.v1.DrainHostRequest
-	11, // 11: tierq.v1.FleetService.RemoveHost:input_type -> tierq.v1.RemoveHostRequest
-	13, // 12: tierq.v1.FleetService.Rebalance:input_type -> tierq.v1.RebalanceRequest
-	16, // 13: tierq.v1.FleetService.MoveLeader:input_type -> tierq.v1.MoveLeaderRequest
-	5,  // 14: tierq.v1.FleetService.RebuildReplica:input_type -> tierq.v1.RebuildReplicaRequest
-	18, // 15: tierq.v1.FleetService.AcceptClock:input_type -> tierq.v1.AcceptClockRequest
-	20, // 16: tierq.v1.FleetService.ListEvents:input_type -> tierq.v1.ListEventsRequest
-	1,  // 17: tierq.v1.FleetService.ListHosts:output_type -> tierq.v1.ListHostsResponse
-	8,  // 18: tierq.v1.FleetService.CreateJoinToken:output_type -> tierq.v1.CreateJoinTokenResponse
-	10, // 19: tierq.v1.FleetService.DrainHost:output_type -> tierq.v1.DrainHostResponse
-	12, // 20: tierq.v1.FleetService.RemoveHost:output_type -> tierq.v1.RemoveHostResponse
-	14, // 21: tierq.v1.FleetService.Rebalance:output_type -> tierq.v1.RebalanceResponse
-	17, // 22: tierq.v1.FleetService.MoveLeader:output_type -> tierq.v1.MoveLeaderResponse
-	6,  // 23: tierq.v1.FleetService.RebuildReplica:output_type -> tierq.v1.RebuildReplicaResponse
-	19, // 24: tierq.v1.FleetService.AcceptClock:output_type -> tierq.v1.AcceptClockResponse
-	22, // 25: tierq.v1.FleetService.ListEvents:output_type -> tierq.v1.ListEventsResponse
-	17, // [17:26] is the sub-list for method output_type
-	8,  // [8:17] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	25, // 4: tierq.v1.ListHostsResponse.standby:type_name -> tierq.v1.StandbyStatus
+	4,  // 5: tierq.v1.RebalanceResponse.moves:type_name -> tierq.v1.ReplicaMove
+	15, // 6: tierq.v1.RebalanceResponse.leaders:type_name -> tierq.v1.LeaderMove
+	23, // 7: tierq.v1.FleetEvent.details:type_name -> tierq.v1.FleetEvent.DetailsEntry
+	21, // 8: tierq.v1.ListEventsResponse.events:type_name -> tierq.v1.FleetEvent
+	0,  // 9: tierq.v1.FleetService.ListHosts:input_type -> tierq.v1.ListHostsRequest
+	7,  // 10: tierq.v1.FleetService.CreateJoinToken:input_type -> tierq.v1.CreateJoinTokenRequest
+	9,  // 11: tierq.v1.FleetService.DrainHost:input_type -> tierq.v1.DrainHostRequest
+	11, // 12: tierq.v1.FleetService.RemoveHost:input_type -> tierq.v1.RemoveHostRequest
+	13, // 13: tierq.v1.FleetService.Rebalance:input_type -> tierq.v1.RebalanceRequest
+	16, // 14: tierq.v1.FleetService.MoveLeader:input_type -> tierq.v1.MoveLeaderRequest
+	5,  // 15: tierq.v1.FleetService.RebuildReplica:input_type -> tierq.v1.RebuildReplicaRequest
+	18, // 16: tierq.v1.FleetService.AcceptClock:input_type -> tierq.v1.AcceptClockRequest
+	20, // 17: tierq.v1.FleetService.ListEvents:input_type -> tierq.v1.ListEventsRequest
+	1,  // 18: tierq.v1.FleetService.ListHosts:output_type -> tierq.v1.ListHostsResponse
+	8,  // 19: tierq.v1.FleetService.CreateJoinToken:output_type -> tierq.v1.CreateJoinTokenResponse
+	10, // 20: tierq.v1.FleetService.DrainHost:output_type -> tierq.v1.DrainHostResponse
+	12, // 21: tierq.v1.FleetService.RemoveHost:output_type -> tierq.v1.RemoveHostResponse
+	14, // 22: tierq.v1.FleetService.Rebalance:output_type -> tierq.v1.RebalanceResponse
+	17, // 23: tierq.v1.FleetService.MoveLeader:output_type -> tierq.v1.MoveLeaderResponse
+	6,  // 24: tierq.v1.FleetService.RebuildReplica:output_type -> tierq.v1.RebuildReplicaResponse
+	19, // 25: tierq.v1.FleetService.AcceptClock:output_type -> tierq.v1.AcceptClockResponse
+	22, // 26: tierq.v1.FleetService.ListEvents:output_type -> tierq.v1.ListEventsResponse
+	18, // [18:27] is the sub-list for method output_type
+	9,  // [9:18] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_fleet_proto_init() }
@@ -1900,6 +1922,7 @@ func file_tierq_v1_fleet_proto_init() {
 		return
 	}
 	file_tierq_v1_backup_proto_init()
+	file_tierq_v1_standby_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -7421,7 +7421,9 @@ type Host struct {
 	// peer_cut_from.
 	PeerRelays []*PeerRelay `protobuf:"bytes,18,rep,name=peer_relays,json=peerRelays,proto3" json:"peer_relays,omitempty"`
 	// The hosts whose Raft link with this host loses packets, or has a round trip that is too long for a commit.
-	RaftSlowWith  []uint64 `protobuf:"varint,19,rep,packed,name=raft_slow_with,json=raftSlowWith,proto3" json:"raft_slow_with,omitempty"`
+	RaftSlowWith []uint64 `protobuf:"varint,19,rep,packed,name=raft_slow_with,json=raftSlowWith,proto3" json:"raft_slow_with,omitempty"`
+	// The host is a standby: it leads and delivers only while no other replica can.
+	Standby       bool `protobuf:"varint,50,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7587,6 +7589,13 @@ func (x *Host) GetRaftSlowWith() []uint64 {
 		return x.RaftSlowWith
 	}
 	return nil
+}
+
+func (x *Host) GetStandby() bool {
+	if x != nil {
+		return x.Standby
+	}
+	return false
 }
 
 // PeerRelay describes a third host that relays one host's calls to the peer port of another host. Raft messages are not
@@ -11833,7 +11842,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xcd\x04\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xe7\x04\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -11858,7 +11867,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"recovering\x124\n" +
 	"\vpeer_relays\x18\x12 \x03(\v2\x13.tierq.v1.PeerRelayR\n" +
 	"peerRelays\x12$\n" +
-	"\x0eraft_slow_with\x18\x13 \x03(\x04R\fraftSlowWith\"C\n" +
+	"\x0eraft_slow_with\x18\x13 \x03(\x04R\fraftSlowWith\x12\x18\n" +
+	"\astandby\x182 \x01(\bR\astandby\"C\n" +
 	"\tPeerRelay\x12\x1b\n" +
 	"\tfrom_host\x18\x01 \x01(\x04R\bfromHost\x12\x19\n" +
 	"\bvia_host\x18\x02 \x01(\x04R\aviaHost\"\x14\n" +
