@@ -529,6 +529,11 @@ define measure.gray
 	done; exit $$status
 endef
 
+## publishes and deliveries beside a standby at a round trip of 80 ms; a minute, as root
+define measure.standby
+	$(TEST_ALL) -count=1 -run TestFarStandby -v ./test/measure -args -standby-round-trip=80ms
+endef
+
 ## the cost of 1,000 idle queues, beside the last release (needs git history); on a quiet machine
 define measure.idle
 	$(WITH_RELEASE) && $(TEST_ALL) -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \

@@ -36,6 +36,8 @@ func testAlerts(f *adminFleet) {
 		"tierq_memory_low":                 nil, // not in an embedded host
 		"tierq_trail_lost_total":           nil,
 
+		"tierq_standby_lag_seconds":                {"standby"},
+		"tierq_standby_uncovered_partitions":       nil,
 		"tierq_partition_unmatched_total":          {"queue", "partition"},
 		"tierq_partition_lost_without_group_total": {"queue", "partition"},
 	}

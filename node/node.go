@@ -75,6 +75,7 @@ type Node struct {
 	leaders *fleet.Leaders
 	growths *fleet.Growths
 	stops   *fleet.Stops
+	lags    *fleet.StandbyLags
 	arrival *fleet.Arrival
 
 	moveTasks *movetask.Tasks // nil on a witness host
@@ -97,6 +98,7 @@ type Node struct {
 	watching  func() // ends the watch of the files
 	growing   func() // ends the driving of growths; nil on a witness host
 	evicting  func() // ends the eviction of unmatched messages; nil on a witness host
+	measuring func() // ends the measuring of the standbys' lag; nil on a witness host
 	recording func() // ends the writing of the trail; nil on a witness host
 
 	api, admin *http.Server
@@ -288,6 +290,8 @@ func (n *Node) serve(ls Listeners) {
 		n.raft.Peers().Handle(peerv1connect.NewAppliedServiceHandler(n.member.AppliedService()))
 		n.stops.Mount()
 		n.expectBackups()
+		n.measuring = n.lags.Start()
+		n.probes.collector.Add("standby", standbyCollector(n.lags))
 		n.probes.collector.Add("quotas", n.quotas)
 		n.probes.collector.Add("tenants", totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
@@ -295,8 +299,8 @@ func (n *Node) serve(ls Listeners) {
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search, Preview: find.preview, Job: find.job,
 			Messages: find, GroupHolds: groupHolds{n}, Trail: n.acts, Owners: n.access, Hold: n.member.HoldLetters,
-			RecordBackup: n.member.RecordBackup,
-			CopyHold:     n.member.CopyHold, DeleteMessage: n.deleteMessage,
+			RecordBackup: n.member.RecordBackup, SetStandby: n.member.SetStandby,
+			CopyHold: n.member.CopyHold, DeleteMessage: n.deleteMessage,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
@@ -434,6 +438,7 @@ func (n *Node) close() error {
 	if n.growing != nil {
 		n.growing()
 		n.evicting()
+		n.measuring()
 		n.moveTasks.Close()
 		n.recording()
 	}

@@ -325,6 +325,10 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQTrailStalled", series: `tierq_trail_lost_total`, bad: 1, absent: true},
 		{alert: "TierQBackupOverdue", series: `tierq_backup_age_seconds`, good: 90_000, bad: 130_000, patience: 9,
 			absent: true},
+		{alert: "TierQStandbyBehind", series: `tierq_standby_lag_seconds{standby="3"}`, good: 1, bad: 10, patience: 1,
+			absent: true},
+		{alert: "TierQStandbyUncovered", series: `tierq_standby_uncovered_partitions`, bad: 1, patience: 9,
+			absent: true},
 		{alert: "TierQRefusals", series: `tierq_refusals_total{code="QUEUE_FULL"}`, perMinute: 600, absent: true},
 	}
 	covered := []string{"TierQDeadLetters", "TierQBacklogGrows", "TierQQueueFull"}

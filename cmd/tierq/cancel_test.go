@@ -125,6 +125,7 @@ var cancelRows = []cancelRow{
 	{"shard release q/0 --host 2 --yes", noEffect, 3},
 	{"replicate", maybe, 3},
 	{"queue configure --all --replicas 2", maybe, 3},
+	{"host standby 2", maybe, 3},
 	{"host pause-repair 2 --for 1h", maybe, 3},
 	{"rebalance --no-wait", "cancelled: the started moves continue in the fleet", 3},
 	{"snapshot save a DIR/backup", "backup has no backup yet: repeat the command", 3},

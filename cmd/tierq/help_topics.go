@@ -113,6 +113,9 @@ tierq queue configure orders   # shows the options
 tierq queue configure orders --ttl 7d --max-bytes 10GiB
 tierq queue configure orders --replicas 3 --dry-run
 tierq queue configure --all --replicas 2 --witnesses 1`,
+	"host standby": `
+tierq host standby 3
+tierq host standby 3 --off`,
 	"host pause-repair": `
 tierq host pause-repair 2 --for 2h`,
 	"queue purge": `

@@ -332,6 +332,20 @@ groups:
         annotations:
           summary: "The fleet has had no backup for {{ $value | humanizeDuration }}."
           runbook_url: docs/operate/runbook.md#rb-25
+      - alert: TierQStandbyBehind
+        expr: max by (standby) (tierq_standby_lag_seconds) >= 10
+        for: 2m
+        labels: {severity: warn}
+        annotations:
+          summary: "Standby host {{ $labels.standby }} lacks the writes of the last {{ $value | humanizeDuration }}."
+          runbook_url: docs/operate/runbook.md#rb-29
+      - alert: TierQStandbyUncovered
+        expr: max(tierq_standby_uncovered_partitions) > 0
+        for: 10m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $value }} partitions have no replica on a standby."
+          runbook_url: docs/operate/runbook.md#rb-29
       - alert: TierQTrailStalled
         expr: tierq_trail_wait_seconds > 60 or increase(tierq_trail_lost_total[10m]) > 0
         labels: {severity: warn}

@@ -32,7 +32,7 @@ func TestEveryActHasASubject(t *testing.T) {
 		"PutTenant", "DeleteTenant", "CreateToken", "RevokeToken", // a tenant
 		"MoveLeader", "RebuildReplica", // a shard's queue
 		"CreateJoinToken", "DrainHost", "RemoveHost", "Rebalance", "AcceptClock", "Replicate", "ChangeFleetLayout",
-		"PauseRepair", "RecordBackup",
+		"PauseRepair", "RecordBackup", "SetStandby",
 	}, withoutQueue)
 }
 

@@ -28,6 +28,7 @@ var operatorsOnly = map[string]bool{
 	"/tierq.v1.LayoutService/ChangeFleetLayout": true,
 	"/tierq.v1.BackupService/HoldLetters":       true,
 	"/tierq.v1.BackupService/RecordBackup":      true,
+	"/tierq.v1.StandbyService/SetStandby":       true,
 	"/tierq.v1.LayoutService/PauseRepair":       true,
 }
 

@@ -370,6 +370,8 @@ type HostInfo struct {
 	ColdBehind    int
 	ColdComparing bool
 	Health        Health
+	// Standby says that the host leads and delivers only while no other replica can.
+	Standby bool
 }
 
 // CutLink says that nothing of one host arrives at a port of another one, although both are alive.

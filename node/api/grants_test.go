@@ -107,7 +107,7 @@ func TestEveryAdminCallReadsOrChanges(t *testing.T) {
 		ImportChunk LiftHolds MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition
 		RedriveDeadLetters ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue
-		RecordBackup ResumeSchedule RevokeToken RunSchedule StartRedrive StartMessageMove CancelMessageMove
+		RecordBackup ResumeSchedule RevokeToken RunSchedule SetStandby StartRedrive StartMessageMove CancelMessageMove
 		CancelJob`)
 	var recorded []string
 	for procedure, m := range everyProcedure {

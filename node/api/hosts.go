@@ -67,6 +67,8 @@ type HostList struct {
 	PartitionsChanging        uint32
 	// Backup is nil if the host cannot tell.
 	Backup *tierqv1.BackupStatus
+	// Standby is nil if the fleet has no standby.
+	Standby *tierqv1.StandbyStatus
 }
 
 // HostDetail is one host.
@@ -138,14 +140,14 @@ func (l HostList) Proto() *tierqv1.ListHostsResponse {
 	out := &tierqv1.ListHostsResponse{
 		Moves: protoMoves(l.Moves), RepairAfterMs: uint64(l.RepairAfter.Milliseconds()), Repairs: l.Repairs,
 		NewReplicas: l.NewReplicas, NewWitnesses: l.NewWitnesses, PartitionsChanging: l.PartitionsChanging,
-		Backup: l.Backup,
+		Backup: l.Backup, Standby: l.Standby,
 	}
 	for _, h := range l.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.FleetHost{
 			Id: h.ID, Role: h.Role, State: h.State, Alive: h.Alive, Replicas: uint32(h.Replicas), Leaders: uint32(h.Leaders),
 			Domain: h.Domain, Api: h.API, Peer: h.Peer, Raft: h.Raft,
 			ClockOffsetMs: h.Clock.Milliseconds(), ClockKnown: h.ClockKnown, ClockRefused: h.ClockRefused,
-			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
+			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing, Standby: h.Standby,
 			Health: h.Health.State, HealthCause: h.Health.Cause, RetiredReplicas: uint32(h.Retired),
 			Disk: h.Disk, ExcessBytes: h.ExcessBytes, Relievable: h.Relievable,
 		})

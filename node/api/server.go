@@ -64,6 +64,7 @@ type Server struct {
 	replication replicationService
 	layouts     Layouts
 	backups     backupService
+	standbys    standbyService
 	copyHold    CopyHoldFunc
 	schedules   Schedules
 	search      SearchFunc
@@ -101,6 +102,8 @@ type Options struct {
 	// Hold and RecordBackup serve BackupService; nil refuses the call.
 	Hold         HoldFunc
 	RecordBackup RecordBackupFunc
+	// SetStandby serves StandbyService; nil refuses the call.
+	SetStandby SetStandbyFunc
 	// CopyHold is called by MatchGroups; nil copies no hold.
 	CopyHold CopyHoldFunc
 	// Layouts serves LayoutService; nil leaves that service out.
@@ -161,6 +164,7 @@ type Options struct {
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.backups, s.copyHold = backupService{o.Hold, o.RecordBackup}, o.CopyHold
+	s.standbys = standbyService{o.SetStandby}
 	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
 	s.groupHolds, s.preview, s.job, s.deleteMessage = o.GroupHolds, o.Preview, o.Job, o.DeleteMessage
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
@@ -242,6 +246,7 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewFleetServiceHandler(fleetService{s}, opts...))
 	mux.Handle(tierqv1connect.NewAccessServiceHandler(accessService{s}, opts...))
 	mux.Handle(tierqv1connect.NewBackupServiceHandler(s.backups, opts...))
+	mux.Handle(tierqv1connect.NewStandbyServiceHandler(s.standbys, opts...))
 	mux.Handle(tierqv1connect.NewSnapshotServiceHandler(snapshotService{s}, opts...))
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
 	mux.Handle(tierqv1connect.NewDeclareServiceHandler(declareService{s}, opts...))

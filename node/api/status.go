@@ -38,7 +38,7 @@ func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 		out.Hosts = append(out.Hosts, &tierqv1.Host{
 			Id: h.ID, Role: h.Role, Api: h.API, Domain: h.Domain, Alive: h.Alive, Self: h.ID == f.Self,
 			ApiUnspecified: h.APIUnspecified, RaftCutFrom: f.cutFrom(h.ID, true), PeerCutFrom: f.cutFrom(h.ID, false),
-			Refused: h.Refused,
+			Refused: h.Refused, Standby: h.Standby,
 			// A host that was never heard has been silent for as long as this host has listened.
 			SilentMs:   uint64(min(h.Silent, f.Uptime).Milliseconds()),
 			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,

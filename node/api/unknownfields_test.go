@@ -27,7 +27,7 @@ func TestEveryCallHasARuleForUnknownFields(t *testing.T) {
 		DrainHost FinishRestore GrowQueue HoldLetters ImportChunk MoveGroup MoveLeader PauseRepair PurgeDeadLetters
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition RedriveDeadLetters
 		ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue ResumeSchedule
-		RecordBackup RevokeToken RunSchedule StartRedrive LiftHolds Preview
+		RecordBackup RevokeToken RunSchedule SetStandby StartRedrive LiftHolds Preview
 		StartMessageMove CountMessageMove CancelMessageMove CancelJob EnsureQueue EnsureGroup EnsureSchedule`)
 	var all []string
 	for procedure, m := range everyProcedure {

@@ -106,6 +106,7 @@ func (e *Examination) Hosts(l *tierqv1.ListHostsResponse) {
 	e.clocks(l.Hosts)
 	e.hostAddresses(l.Hosts)
 	e.backups(l.Backup)
+	e.standbys(l.Standby)
 }
 
 // clocks compares the clocks of the hosts that are heard of.

@@ -100,6 +100,8 @@ const (
 	deadLetterLoop
 	lettersParked
 	lookAheadFull
+	standbyBehind
+	standbyUncovered
 	backupOverdue
 	comparisonOverdue
 	digestsUnproven
@@ -765,6 +767,20 @@ var problems = [problemCount]description{
 		many: "stuck messages block {n} whole groups",
 		remedy: "Messages that wait for a time or for their key fill the group's look-ahead, so no later message is " +
 			"delivered. `tierq group explain QUEUE GROUP` names the first of them.",
+	},
+	standbyBehind: {
+		check: "standby", result: Warn,
+		one:  "the standby {it} is behind",
+		many: "{n} standby hosts are behind",
+		remedy: "The standby catches up by itself while it runs and its link carries the load. Start it, or check " +
+			"the link's bandwidth, until `tierq host list` shows a small lag; see RB-29 of the runbook.",
+	},
+	standbyUncovered: {
+		check: "standby", result: Warn,
+		one:  "some partitions have no replica on a standby",
+		many: "{n} fleets have partitions without a replica on a standby",
+		remedy: "Give their queues three or five full replicas. Then `tierq rebalance` moves one replica of each " +
+			"partition to a standby; see RB-29 of the runbook.",
 	},
 	backupOverdue: {
 		check: "backup", result: Warn,

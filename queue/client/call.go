@@ -32,6 +32,7 @@ type apis struct {
 	check    func() tierqv1connect.CheckServiceClient
 
 	replication func() tierqv1connect.ReplicationServiceClient
+	standby     func() tierqv1connect.StandbyServiceClient
 	backup      func() tierqv1connect.BackupServiceClient
 	layout      func() tierqv1connect.LayoutServiceClient
 	redrive     func() tierqv1connect.RedriveServiceClient
@@ -62,6 +63,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		check:    stubs(tierqv1connect.NewCheckServiceClient, hc, base),
 
 		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
+		standby:     stubs(tierqv1connect.NewStandbyServiceClient, hc, base),
 		backup:      stubs(tierqv1connect.NewBackupServiceClient, hc, base),
 		layout:      stubs(tierqv1connect.NewLayoutServiceClient, hc, base),
 		redrive:     stubs(tierqv1connect.NewRedriveServiceClient, hc, base),

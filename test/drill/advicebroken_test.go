@@ -24,6 +24,7 @@ var brokenFleets = []situation{
 	{name: "single server", run: adviseASingleServer},
 	{name: "hosts come and go", run: adviseOnChangesOfHosts},
 	{name: "layouts and repairs", run: adviseOnLayoutsAndRepairs},
+	{name: "standbys", run: adviseOnStandbys},
 	{name: "replicas differ", run: adviseOnADispute},
 	{name: "damaged replicas", run: adviseOnDamage},
 	{name: "no sound replica", run: adviseWithoutSoundReplica},

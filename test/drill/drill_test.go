@@ -92,6 +92,8 @@ var drills = []drill{
 	{"RB-23", []string{"look", "thaw", "over"}, drillHangingDisk, long, ""},
 	{"RB-24", []string{"look", "route", "over"}, drillCutLink, long, ""},
 	{"RB-25", []string{"look", "token", "run", "over"}, drillBackupOverdue, long, ""},
+	{"RB-29", []string{"look", "cover", "start", "over"}, drillStandbyBehind, long, "behind"},
+	{"RB-29", []string{"confirm", "stop", "plan", "take", "new-fleet", "over"}, drillRegionLost, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are

@@ -18,6 +18,7 @@ import (
 type Hosts struct {
 	*Leaders
 	Events *event.Ring
+	Lags   *StandbyLags
 }
 
 // ListHosts implements api.Hosts.
@@ -33,7 +34,7 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	}
 	out := api.HostList{
 		RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout)),
-		Backup: hs.BackupStatus(v),
+		Backup: hs.BackupStatus(v), Standby: hs.Lags.Status(),
 	}
 	out.NewReplicas, out.NewWitnesses = Layout(v, hs.raft.DownHosts())
 	inUse := v.Load()
@@ -177,6 +178,9 @@ func (hs *Hosts) MoveLeader(ctx context.Context, shard, toHost uint64) error {
 	to, ok := p.OnHost(toHost)
 	if !ok || to.Birth == catalog.BirthWitness || !hs.Settled(shard, to.ID) {
 		return code.New(code.InvalidArgument, "host %d has no full replica of shard %d that can lead", toHost, shard)
+	}
+	if err := hs.refuseStandby(toHost, shard); err != nil {
+		return err
 	}
 	_, hostID, _, known := hs.raft.Leader(shard)
 	switch {

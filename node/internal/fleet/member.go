@@ -181,6 +181,7 @@ func (m *Member) HostInfo(h catalog.Host) api.HostInfo {
 		ID: h.ID, Role: h.Role.String(), Peer: h.PeerAddr, Domain: h.Domain, Alive: alive, Silent: silent,
 		API: address.Told(h.ClientAddr), APIUnspecified: address.Unspecified(h.ClientAddr),
 		Refused: !alive && m.raft.Peers().Refusal(h.ID) != "", Health: m.health(h.ID, alive),
+		Standby: m.View().Standby(h.ID),
 	}
 	if cold := m.raft.Cold(); alive && cold.On() {
 		behind, known := cold.CatchingUp(h.ID)

@@ -118,7 +118,7 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 				"list --moves` shows its move", host)
 		}
 		if r.Host == host {
-			return r.Replica, nil
+			return r.Replica, m.refuseStandby(host, shard)
 		}
 	}
 	if _, ok := m.View().Host(host); !ok {

@@ -18,7 +18,7 @@ import (
 
 func hostGroupCommand(a *cli.App, join *cobra.Command) *cobra.Command {
 	return cmdline.Parent("host", "list, add, drain and remove hosts (brokers)", hostList(a), hostDescribe(a),
-		hostToken(a), join, hostDrain(a), hostRemove(a), hostPauseRepair(a))
+		hostToken(a), join, hostDrain(a), hostRemove(a), hostPauseRepair(a), hostStandby(a))
 }
 
 func hostList(a *cli.App) *cobra.Command {
@@ -88,6 +88,7 @@ func hostTable(l *tierqv1.ListHostsResponse) *cli.Table {
 	addRepairs(t, l)
 	addHealth(t, l.Hosts)
 	addDisk(t, l.Hosts)
+	addStandbyLag(t, l)
 	return t
 }
 

@@ -59,6 +59,7 @@ func printStatus(a *cli.App, st *tierqv1.FleetStatusResponse) error {
 		hosts.AddRow(h.Id, h.Role, h.Alive, asked, h.Api, h.Domain, silent)
 	}
 	addHealth(hosts, st.Hosts)
+	addStandby(hosts, st.Hosts)
 	if a.JSON {
 		hosts.Columns[6] = "SILENT_MS"
 		hj, err := hosts.JSONArray()
