@@ -70,8 +70,7 @@ func (n *Node) beginCheck(shard uint64) (swarm.Report, error) {
 		return swarm.Report{}, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
 	}
 	if len(able) == 0 {
-		return swarm.Report{}, code.New(code.LimitReached,
-			"no running host of the partition has a version that compares replicas: upgrade those hosts")
+		return swarm.Report{}, refuseCheck(h.Members(shard))
 	}
 	runner := able[max(0, slices.IndexFunc(able, func(m swarm.Member) bool { return m.Host == leader }))].Host
 	if runner != n.id {
