@@ -25,8 +25,8 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.scenario, "scenario", "", "chaos, model, sweep, story, or one sweep or story such as "+
-		"sweep/wake; without it, the fixed set of CI runs")
+	flag.StringVar(&o.scenario, "scenario", "", "a scenario such as chaos or sweep/wake, a family such as sweep or "+
+		"story, or soak, which divides the seeds among the main scenarios; without it, the fixed set of CI runs")
 	flag.Uint64Var(&o.seed, "seed", 1, "the first seed")
 	flag.IntVar(&o.seeds, "seeds", 1, "the number of seeds")
 	flag.IntVar(&o.at, "at", 0, "the one fsync in which a sweep cuts the power, from 1; 0 means each in turn")
@@ -35,7 +35,7 @@ func main() {
 	flag.BoolVar(&o.verbose, "v", false, "add the hosts' logs, each message and the stacks to the timeline")
 	flag.BoolVar(&o.cover, "cover", false, "list the functions of the core packages that no run has reached")
 	flag.BoolVar(&o.plants, "plants", false, "plant each known fault in turn, and fail unless -seeds seeds find it")
-	flag.StringVar(&o.plant, "plant", "", "run with one planted fault")
+	flag.StringVar(&o.plant, "plant", "", "run with one planted fault; with -plants, look for that fault only")
 	flag.StringVar(&o.dir, "dir", "", "keep the program and the timelines of failed runs in this directory")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)

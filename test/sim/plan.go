@@ -28,8 +28,26 @@ func (j job) flags() string {
 	return text
 }
 
-// The fixed set of CI: so many seeds of chaos, of progress and of each story, and every so many fsyncs of each sweep.
-const fixedChaosSeeds, fixedProgressSeeds, fixedStorySeeds, fixedSweepStride = 24, 8, 1, 40
+// seeded has the scenarios in which the seed chooses everything. fixed is the number of seeds in CI, and share the
+// part of a soak's seeds, in thousandths.
+var seeded = []struct {
+	scenario     string
+	fixed, share int
+}{
+	{"chaos", 12, 250},
+	{"progress", 6, 120},
+	{"features", 4, 200},
+	{"hosts", 2, 100},
+	{"rot", 2, 75},
+	{"cancel", 1, 50},
+	{"model", 0, 5},
+}
+
+// CI also runs each story once, and cuts the power in every so many fsyncs of each sweep.
+const fixedSweepStride = 40
+
+// soakScenario is the name of all seeded scenarios together.
+const soakScenario = "soak"
 
 // plan returns the jobs that the options ask for.
 func plan(ctx context.Context, p *program, o options) ([]job, error) {
@@ -46,11 +64,18 @@ func plan(ctx context.Context, p *program, o options) ([]job, error) {
 		}
 		return jobs
 	}
-	if o.scenario == "" {
-		return slices.Concat(jobsOf("story", fixedStorySeeds), jobsOf("chaos", fixedChaosSeeds),
-			jobsOf("progress", fixedProgressSeeds), p.sweep(ctx, jobsOf("sweep", 1), fixedSweepStride)), nil
-	}
 	jobs := jobsOf(o.scenario, o.seeds)
+	for _, s := range seeded {
+		switch o.scenario {
+		case "":
+			jobs = append(jobs, jobsOf(s.scenario, s.fixed)...)
+		case soakScenario:
+			jobs = append(jobs, jobsOf(s.scenario, (o.seeds*s.share+999)/1000)...)
+		}
+	}
+	if o.scenario == "" {
+		return slices.Concat(jobsOf("story", 1), jobs, p.sweep(ctx, jobsOf("sweep", 1), fixedSweepStride)), nil
+	}
 	switch sweeps := strings.HasPrefix(o.scenario, "sweep"); {
 	case len(jobs) == 0:
 		return nil, fmt.Errorf("there is no scenario %q: use one of %s", o.scenario, strings.Join(all, ", "))

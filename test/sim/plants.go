@@ -15,7 +15,9 @@ import (
 // PLANTED in an edit stands for the condition that the plant is the chosen one.
 type plant struct {
 	name string
-	edit overlay.Edit
+	// scenario is the one whose seeds must find the fault.
+	scenario string
+	edit     overlay.Edit
 }
 
 const plantVariable = "TIERQ_SIM_PLANT"
@@ -55,13 +57,16 @@ func addPlants(files overlay.Overlay, root string) error {
 	return nil
 }
 
-// findPlants runs seeds with each plant until one fails that passes without the plant.
+// findPlants runs seeds with each plant, or with the chosen one, until one fails that passes without it.
 func findPlants(ctx context.Context, p *program, o options) error {
 	var missed []error
 	for _, plant := range plants {
+		if o.plant != "" && o.plant != plant.name {
+			continue
+		}
 		var jobs []job
 		for i := range o.seeds {
-			jobs = append(jobs, job{scenario: "chaos", seed: o.seed + uint64(i), plant: plant.name})
+			jobs = append(jobs, job{scenario: plant.scenario, seed: o.seed + uint64(i), plant: plant.name})
 		}
 		var first *result
 		p.runAll(ctx, jobs, func(r result) bool {

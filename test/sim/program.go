@@ -31,7 +31,7 @@ type result struct {
 	cpu      time.Duration
 }
 
-// runLimit ends a run in which some goroutine never blocks, so that virtual time stands still.
+// runLimit ends a run with a loop that only computes. The program itself reports any other loop without a pause.
 const runLimit = 10 * time.Minute
 
 // runAll runs jobs side by side, and passes the results to take, one at a time. It starts no further job once take
@@ -103,7 +103,9 @@ func (p *program) run(ctx context.Context, j job, verbose bool) result {
 	if err == nil {
 		err = json.Unmarshal(last, &r.Outcome)
 	}
-	if err != nil {
+	if at := bytes.Index(out, []byte(outcome.Spin)); at >= 0 {
+		r.Failure = firstLine(string(out[at:]))
+	} else if err != nil {
 		r.Failure = fmt.Sprintf("the program has no outcome: %v", err)
 	}
 	return r

@@ -18,6 +18,7 @@ type report struct {
 
 	runs, failed   int
 	simulated, cpu time.Duration
+	busiest        uint64
 	counts         map[string]int
 }
 
@@ -31,6 +32,7 @@ const shownFailures, shownLines, progressEvery = 3, 80, 200
 func (t *report) add(r result) {
 	t.runs++
 	t.simulated, t.cpu = t.simulated+r.Simulated, t.cpu+r.cpu
+	t.busiest = max(t.busiest, r.BusiestInstant)
 	for name, n := range r.Counts {
 		t.counts[name] += n
 	}
@@ -60,6 +62,7 @@ func (t *report) finish() error {
 		for _, name := range slices.Sorted(maps.Keys(t.counts)) {
 			fmt.Fprintf(t.w, "%10d  %s\n", t.counts[name], name)
 		}
+		fmt.Fprintf(t.w, "%10d  steps at the busiest instant\n", t.busiest)
 	}
 	fmt.Fprintf(t.w, "%d runs, %d failed; %v simulated in %v of CPU\n", t.runs, t.failed,
 		t.simulated.Round(time.Second), t.cpu.Round(100*time.Millisecond))

@@ -67,31 +67,23 @@ func (b *balancedUser) checkHealth() {
 
 func (b *balancedUser) use() {
 	for turn := uint32(0); !b.quiet; turn++ {
-		stored := false
-		b.inTime("publish", turn%2, func(ctx context.Context, partition uint32) error {
-			err := b.publishAt(ctx, partition)
-			if stored = err == nil; excused(err) {
-				return nil
-			}
-			return err
-		})
-		if b.ackUnknown = false; stored {
-			b.inTime("receive and ack", turn%2, b.consumeAt)
-		}
+		b.inTime("publish", turn%2, b.publishAt)
+		b.ackUnknown = false
+		b.inTime("receive and ack", turn%2, b.consumeAt)
 		time.Sleep(b.upTo(2 * sec))
 	}
 }
 
-// inTime repeats a step until it succeeds. The time counts only while the host's health check passes.
+// inTime repeats a step until it succeeds. The time counts only while the host's health check passes, and no full
+// disk excuses a refusal.
 func (b *balancedUser) inTime(what string, partition uint32, step func(context.Context, uint32) error) {
 	for began := time.Now(); !b.quiet; time.Sleep(200 * ms) {
 		err := attempt(callTimeout, func(ctx context.Context) error { return step(ctx, partition) })
 		if err == nil {
 			return
 		}
-		if b.detail("users", "%s of partition %d at %v: %v", what, partition, b.host, err); b.unhealthy.After(began) {
-			began = b.unhealthy
-		}
+		b.detail("users", "%s of partition %d at %v: %v", what, partition, b.host, err)
+		began = latest(began, b.excusedUntil(balancedQueue, err), b.unhealthy)
 		b.waited("a host that passes its health check", began, "%s of partition %d at %v: %v", what, partition, b.host,
 			err)
 	}

@@ -106,8 +106,7 @@ func (u *users) bootWithClock(h *host, offset, unheard time.Duration) {
 	time.Sleep(2 * sec) // A host records its time within a second of its first start.
 	u.powerOff(u.hosts...)
 	u.say("fault", "%v boots with a clock that is off by %v, and compares it after %v", h, offset, unheard)
-	u.clocksMoved = true
-	h.SetClock(offset)
+	u.setClock(h, offset)
 	u.start(u.hosts...)
 	for _, q := range u.live() {
 		u.working.Go(func() { u.send(q, 3) })
@@ -115,5 +114,5 @@ func (u *users) bootWithClock(h *host, offset, unheard time.Duration) {
 	out := memnet.Link{From: h.IP, Port: peerPort}
 	u.cut([]memnet.Link{out, {To: h.IP, Port: peerPort}}, unheard)
 	time.Sleep(8 * sec)
-	h.SetClock(0)
+	u.setClock(h, 0)
 }

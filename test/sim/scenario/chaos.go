@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/tierq/tierq/queue/client"
@@ -29,15 +28,7 @@ func chaos(r *run) {
 		spec: client.QueueSpec{Partitions: 1, KeyOrder: u.oneIn(4)}})
 	u.addQueue(workload{pause: 8 * sec, consumer: reading, spec: client.QueueSpec{Partitions: 1}})
 	u.operating.Go(u.operate)
-	for range 4 {
-		time.Sleep(u.upTo(pick(r, sec, 4*sec)))
-		var overlap sync.WaitGroup
-		if u.oneIn(4) {
-			overlap.Go(u.anyFault)
-		}
-		u.anyFault()
-		overlap.Wait()
-	}
+	u.shake(4)
 	u.verify()
 }
 

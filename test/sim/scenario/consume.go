@@ -60,6 +60,7 @@ func (u *users) delivered(q *queue, d *client.Delivery, asked time.Time) *delive
 	if m.delivered = true; m.sent.After(asked) {
 		asked = m.sent
 	}
+	u.must(q.stops.Delivered(asked, time.Now()), "G11: %s is paused", q.name)
 	noted := *d
 	if d.Producer == 0 { // A letter returns from a dead-letter queue as a new message.
 		noted.Address, noted.Round = 0, d.Round+1
@@ -80,7 +81,7 @@ func (u *users) delivered(q *queue, d *client.Delivery, asked time.Time) *delive
 	if m.missedIn == epoch && d.Attempt == 1 { // No other receive has had the message.
 		u.fail("G3: %s: a receive with the min_index of message %d has not seen it", q.name, m.id)
 	}
-	if early := time.Until(m.due); early > 2*ms && !u.clocksMoved {
+	if early := time.Until(m.due); early > u.clockSlack(m.sent) {
 		u.fail("safety: %s message %d is delivered %v before its delay ends", q.name, m.id, early)
 	}
 	return got

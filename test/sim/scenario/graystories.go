@@ -238,10 +238,9 @@ var grayStories = map[string]func(*run){
 		u := watched(r, "FFW")
 		h := u.leaderOf(u.queues[0])
 		u.moveHome(u.queues[0], h)
-		u.clocksMoved = true
-		h.SetClock(8 * time.Hour)
+		u.setClock(h, 8*time.Hour)
 		time.Sleep(25 * sec)
-		h.SetClock(0)
+		u.setClock(h, 0)
 		u.verify()
 	},
 }

@@ -16,7 +16,17 @@ import (
 
 // scenarios returns all scenarios by name. A scenario runs on the users' machine, and has passed if it returns.
 func scenarios() map[string]func(*run) {
-	all := map[string]func(*run){"chaos": chaos, "progress": progress, "model": model}
+	all := map[string]func(*run){"chaos": chaos, "progress": progress, "model": model, "hosts": anyProcedure,
+		"features": anyFeatures, "cancel": cancels, "rot": anyDamage}
+	for name := range procedures {
+		all["procedure/"+name] = func(r *run) { withProcedure(r, name) }
+	}
+	for name := range features {
+		all["feature/"+name] = func(r *run) { withFeatures(r, name) }
+	}
+	for name := range damages {
+		all["damage/"+name] = func(r *run) { withDamage(r, name) }
+	}
 	maps.Copy(all, largeScenarios)
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }

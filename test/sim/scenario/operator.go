@@ -6,147 +6,146 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
-	"github.com/tierq/tierq/node/backup"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/sim/internal/check"
 )
 
-// An operation is an admin call on a queue and a host. The fleet may refuse it.
+// An operation is an admin call on a queue and a host. It notes what the answer promises, and verify checks that.
 type operation struct {
 	name string
-	do   func(ctx context.Context, u *users, q *queue, h *host) error
+	do   func(u *users, ctx context.Context, q *queue, h *host) error
+	// refusals are the codes with which the fleet may refuse the call, beside those that ask for another try.
+	refusals []code.Code
 }
 
 // errUnfit says that an operation was not tried.
 var errUnfit = errors.New("does not apply")
 
-var operations = []operation{
-	{"create", func(_ context.Context, u *users, _ *queue, _ *host) error {
+// placementOperations change where a queue is served, which its users must not notice.
+var placementOperations = []operation{
+	{"move the leader", (*users).moveLeader, []code.Code{code.InvalidArgument, code.Divergent}},
+	{"move the group", (*users).moveGroup, []code.Code{code.InvalidArgument, code.NotReplica, code.Divergent}},
+	{"rebuild", (*users).rebuildAny, []code.Code{code.InvalidArgument, code.ReplicaNeeded, code.NoPlacement}},
+	{"change the layout", (*users).changeLayout, []code.Code{code.NoPlacement}},
+	{"drain", (*users).changeDrain, nil},
+	{"compare", func(u *users, ctx context.Context, q *queue, _ *host) error {
+		_, err := u.client.CheckShard(ctx, q.name, 0, nil) // A difference is an event, which ends the run.
+		return err
+	}, nil},
+}
+
+var pausing = operation{"pause", (*users).pauseAny, nil}
+
+var operations = append([]operation{
+	{"create", func(u *users, _ context.Context, _ *queue, _ *host) error {
 		if len(u.live()) >= 6 {
 			return errUnfit
 		}
 		u.addQueue(u.anyWorkload(12 * sec))
 		return nil
-	}},
-	{"delete", func(ctx context.Context, u *users, q *queue, _ *host) error {
-		if q == u.queues[0] || q.consumer == competing || q.consumer == reading {
-			return errUnfit
-		}
-		return u.delete(ctx, q)
-	}},
-	{"grow", func(ctx context.Context, u *users, q *queue, _ *host) error {
-		if q.spec.KeyOrder || q.letters || q.consumer == competing || q.consumer == reading {
-			return errUnfit
-		}
-		_, err := u.client.GrowQueue(ctx, q.name, q.spec.Partitions+1)
-		return err
-	}},
-	{"move the leader", func(ctx context.Context, u *users, q *queue, h *host) error {
-		return u.onShard(ctx, q, func(shard uint64) error { return u.client.MoveLeader(ctx, shard, h.id) })
-	}},
-	{"move the group", func(ctx context.Context, u *users, q *queue, h *host) error {
-		_, err := u.client.MoveGroup(ctx, q.name, group, h.id)
-		return err
-	}},
-	{"rebuild", func(ctx context.Context, u *users, q *queue, h *host) error {
-		return u.onShard(ctx, q, func(shard uint64) error { return u.client.RebuildReplica(ctx, shard, h.id) })
-	}},
-	{"change the layout", func(ctx context.Context, u *users, q *queue, _ *host) error {
-		if len(u.hosts) <= 3 {
-			return errUnfit
-		}
-		_, err := u.client.ChangeLayout(ctx, q.name, pick(u.run, &tierqv1.LayoutChange{Replicas: 3},
-			&tierqv1.LayoutChange{Replicas: 5}, &tierqv1.LayoutChange{Replicas: 2, Witnesses: 1}))
-		return err
-	}},
-	{"drain", func(ctx context.Context, u *users, _ *queue, h *host) error {
-		if len(u.hosts) <= 3 {
-			return errUnfit
-		}
-		if u.oneIn(3) {
-			return u.client.DrainHost(ctx, h.id, true)
-		}
-		return u.client.DrainHost(ctx, h.id, false)
-	}},
-	{"compare", func(ctx context.Context, u *users, q *queue, _ *host) error {
-		_, err := u.client.CheckShard(ctx, q.name, 0, nil) // A difference is an event, which ends the run.
-		return err
-	}},
-	{"back up", func(ctx context.Context, u *users, q *queue, _ *host) error { return u.save(ctx, q) }},
-	{"redrive", func(ctx context.Context, u *users, q *queue, _ *host) error {
-		_, err := u.client.StartRedrive(ctx, &tierqv1.StartRedriveRequest{Queue: q.name, Group: group})
-		return err
-	}},
-}
+	}, nil},
+	{"delete", (*users).deleteAny, []code.Code{code.UnknownQueue}},
+	{"grow", (*users).grow, []code.Code{code.NoPlacement}},
+	{"back up", func(u *users, ctx context.Context, q *queue, _ *host) error { return u.save(ctx, q) }, nil},
+	{"redrive", (*users).startRedrive, nil},
+	pausing,
+}, placementOperations...)
 
 // operate makes admin calls until the users are quiet.
 func (u *users) operate() {
 	for ; !u.quiet; time.Sleep(u.upTo(2 * sec)) {
-		if len(u.live()) == 0 {
-			continue
-		}
-		o, q, h := pick(u.run, operations...), pick(u.run, u.live()...), pick(u.run, u.fullHosts()...)
-		began := u.world.Elapsed()
-		err := attempt(5*sec, func(ctx context.Context) error { return o.do(ctx, u, q, h) })
-		if err == nil {
-			u.count("operation: " + o.name)
-		}
-		if !errors.Is(err, errUnfit) {
-			u.say("admin", "%s (%s, %v) since %.4f: %v", o.name, q.name, h, began.Seconds(), err)
+		if len(u.live()) > 0 {
+			u.try(pick(u.run, operations...), pick(u.run, u.live()...))
 		}
 	}
 }
 
-func (u *users) delete(ctx context.Context, q *queue) error {
-	q.deleted = true
-	q.end()
-	return u.client.DeleteQueue(ctx, q.name)
+// try makes an admin call, with any full host.
+func (u *users) try(o operation, q *queue) {
+	h, began := pick(u.run, u.fullHosts()...), u.world.Elapsed()
+	err := attempt(5*sec, func(ctx context.Context) error { return o.do(u, ctx, q, h) })
+	if errors.Is(err, errUnfit) {
+		return
+	}
+	u.say("admin", "%s (%s, %v) since %.4f: %v", o.name, q.name, h, began.Seconds(), err)
+	if u.checkError(o.name, err, o.refusals...); err == nil {
+		u.count("operation: " + o.name)
+	}
+}
+
+// checkError checks G8: an error has a code, which asks for another try or is one of the call's refusals.
+func (f *fleet) checkError(call string, err error, refusals ...code.Code) {
+	if err == nil || errors.Is(err, context.DeadlineExceeded) || code.Is(err, refusals...) {
+		return
+	}
+	e := code.Of(err)
+	if e == nil {
+		f.fail("G8: %s fails without a code: %v", call, err)
+	}
+	class := e.Code.Info().Class
+	diskFailed := slices.ContainsFunc(f.hosts, func(h *host) bool { return h.DiskErrors > 0 })
+	switch {
+	case class == code.ClassTransient, class == code.ClassRenegotiate:
+	case diskFailed && code.Is(err, code.Internal, code.Divergent):
+	case e.Code == code.ClockSkew && f.clocks.Spread(time.Time{}) > 0:
+	default:
+		f.fail("G8: %s is refused for no reason: %v", call, err)
+	}
+}
+
+// hadNoEffect says whether an answer promises that its call has changed nothing.
+func hadNoEffect(err error) bool {
+	e := code.Of(err)
+	return e != nil && e.Effect == code.EffectNone
+}
+
+// noteAnswer records the outcome of a call that sets a value.
+func noteAnswer[T comparable](s *check.Setting[T], v T, err error) {
+	if err == nil {
+		s.Confirmed(v)
+	} else if !hadNoEffect(err) {
+		s.Unsure(v)
+	}
+}
+
+// A promise is the effect that the answer to an admin call has claimed. It must hold once the fleet has settled.
+type promise struct {
+	what  string
+	queue *queue // Its deletion ends the promise. It may be nil.
+	holds func(context.Context) error
+}
+
+func (u *users) promise(q *queue, what string, holds func(context.Context) error) {
+	what = fmt.Sprintf("%s, answered at %.4f", what, u.world.Elapsed().Seconds())
+	u.promises = append(u.promises, promise{what, q, holds})
+}
+
+func (u *users) checkPromisedEffects() {
+	for _, p := range u.promises {
+		if p.queue == nil || !p.queue.deleted {
+			u.within(recoveryTime, "admin: an answer does not hold: "+p.what, p.holds)
+			u.count("total: effects of admin calls checked")
+		}
+	}
+}
+
+// anyPartition lets the seed choose a partition of q.
+func (u *users) anyPartition(ctx context.Context, q *queue) (*tierqv1.Partition, error) {
+	at, err := u.client.LocateQueue(ctx, q.name)
+	if err != nil {
+		return nil, err
+	}
+	return pick(u.run, at.Partitions...), nil
 }
 
 func (u *users) onShard(ctx context.Context, q *queue, do func(shard uint64) error) error {
-	at, err := u.client.LocateQueue(ctx, q.name)
+	p, err := u.anyPartition(ctx, q)
 	if err != nil {
 		return err
 	}
-	return do(pick(u.run, at.Partitions...).Shard)
-}
-
-// savedBackup is a backup of a log, which must hold the messages that were acknowledged before it began.
-type savedBackup struct {
-	dir   string
-	queue *queue
-	holds []*message
-}
-
-func (u *users) save(ctx context.Context, q *queue) error {
-	b := &savedBackup{dir: fmt.Sprint("/backup-", u.world.Elapsed().Nanoseconds()), queue: q}
-	for _, m := range q.messages {
-		if m.acknowledged {
-			b.holds = append(b.holds, m)
-		}
-	}
-	if _, err := backup.Save(ctx, u.client, []string{q.name}, b.dir, nil); err != nil {
-		return err
-	}
-	_, err := backup.Verify(b.dir, nil)
-	if u.must(err, "safety: a backup is damaged"); q.spec.Log && !q.letters {
-		u.backup = b
-	}
-	return nil
-}
-
-func (u *users) checkBackup() {
-	const name = "restored"
-	u.within(recoveryTime, "recovery: a backup cannot be restored", func(ctx context.Context) error {
-		_, err := backup.Restore(ctx, u.client, u.backup.dir, backup.RestoreOptions{As: name})
-		return err
-	})
-	u.count("operation: restore")
-	stored := u.browse(name, u.backup.queue)
-	for _, m := range u.backup.holds {
-		if !stored[m.id] {
-			u.fail("safety: the backup of %s lacks message %d", u.backup.queue.name, m.id)
-		}
-	}
+	return do(p.Shard)
 }

@@ -69,8 +69,27 @@ func (u *users) waited(who string, since time.Time, format string, args ...any) 
 	}
 }
 
-// excused says whether a refusal is a listed exception: publishes stop while the disk of any replica is nearly full.
-func excused(err error) bool { return code.Is(err, code.StorageHighWatermark) }
+// excusedUntil returns until when a refusal was a listed exception: a queue takes no publishes while the disk of a full
+// replica is nearly full. For any other refusal it returns the zero time.
+func (u *users) excusedUntil(name string, refusal error) (until time.Time) {
+	if !code.Is(refusal, code.StorageHighWatermark) {
+		return until
+	}
+	_ = attempt(2*sec, func(ctx context.Context) error { // Without an answer, a later refusal asks again.
+		at, err := u.client.LocateQueue(ctx, name)
+		for _, p := range at.GetPartitions() {
+			for _, r := range p.Replicas {
+				if h := u.hosts[r.Host-1]; h.full {
+					until = latest(until, h.lastFull())
+				}
+			}
+		}
+		return err
+	})
+	return until
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // watchQueue runs a producer and a consumer of the Go client, and checks that both go on in every partition.
 func (u *users) watchQueue(spec client.QueueSpec, how consumer, pause time.Duration) {
@@ -88,7 +107,7 @@ func (u *users) watchQueue(spec client.QueueSpec, how consumer, pause time.Durat
 		for ; !u.quiet; time.Sleep(250 * ms) {
 			for _, m := range q.messages {
 				if m.acknowledged && !m.acked {
-					since := slices.MaxFunc([]time.Time{m.answered, q.partition(m.partition).acked}, time.Time.Compare)
+					since := latest(m.answered, q.partition(m.partition).acked)
 					u.waited("a consumer", since, "%s/%d message %d, delivered %v", q.name, m.partition, m.id,
 						m.delivered)
 				}
@@ -102,9 +121,8 @@ func (u *users) publishInTime(q *queue) {
 	for began := time.Now(); !u.quiet; time.Sleep(100 * ms) {
 		ctx, cancel := context.WithDeadline(q.ctx, began.Add(u.patience+100*ms))
 		_, err := u.publish(ctx, q, 1)
-		if cancel(); excused(err) {
-			began = time.Now()
-		}
+		cancel()
+		began = latest(began, u.excusedUntil(q.name, err))
 		if u.waited("a producer", began, "%s: %v", q.name, err); err == nil {
 			return
 		}

@@ -42,8 +42,10 @@ func (f *fleet) checkMessage(from *machine.Machine, m raftpb.Message) error {
 		first, err := f.raft.Leads(r, m.Term)
 		if first {
 			f.count("total: leaders")
+			f.leaders[m.ShardID] = append(f.leaders[m.ShardID], from.Name)
 			f.say(from.Name, "leads shard %d in term %d", m.ShardID, m.Term)
 		}
+		f.reportChanges(from, m)
 		return err
 	case m.Type == raftpb.RequestVote:
 		return f.raft.Promised(r, check.Saved{Term: m.Term, Vote: m.From})
@@ -55,12 +57,33 @@ func (f *fleet) checkMessage(from *machine.Machine, m raftpb.Message) error {
 	return nil
 }
 
-// checkPromises reads the log of a host that has lost power. The next start judges a log that cannot be read.
-func (f *fleet) checkPromises(h *host) {
-	var report wal.Report
+// memberChange is an entry that changes a shard's membership.
+type memberChange struct {
+	raftpb.ConfigChange
+	leader string
+	shard  uint64
+}
+
+func (f *fleet) reportChanges(from *machine.Machine, m raftpb.Message) {
+	for _, e := range m.Entries {
+		if e.Type == raftpb.ConfigChangeEntry && f.onChange != nil {
+			c := memberChange{leader: from.Name, shard: m.ShardID}
+			f.must(c.Unmarshal(e.Cmd), "decode a change of a membership")
+			f.onChange(c)
+		}
+	}
+}
+
+// readLog returns what a host's log holds. It is empty if the log cannot be read, which the host's next start judges.
+func (h *host) readLog() (report wal.Report) {
 	h.Inspect(func() { report, _ = wal.Stats(h.dataDir() + "/wal") })
-	for _, r := range report.Replicas {
-		if !r.Removed {
+	return report
+}
+
+// checkPromises reads the log of a host that has lost power.
+func (f *fleet) checkPromises(h *host) {
+	for _, r := range h.readLog().Replicas {
+		if !r.Removed && h != f.wrongLog {
 			saved := check.Saved{Term: r.Term, Vote: r.Vote, LastIndex: max(r.Last, r.SnapshotIndex)}
 			f.must(f.raft.Recovered(check.Replica{Shard: r.ShardID, ID: r.ReplicaID}, saved), "G1")
 			f.count("total: logs of replicas checked after a power loss")

@@ -158,15 +158,14 @@ var stories = map[string]func(*run){
 	"consumer-before-options": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
 		u.open()
-		u.clocksMoved = true
 		w := workload{pause: sec, consumer: polling, spec: client.QueueSpec{Partitions: 1, KeyOrder: true}}
 		for _, h := range u.hosts {
-			h.SetClock(2 * sec) // The other hosts do not know yet, so the host still gets the lead of new queues.
+			u.setClock(h, 2 * sec) // The other hosts do not know yet, so the host still gets the lead of new queues.
 			for range 3 {
 				u.addQueue(w)
 			}
 			time.Sleep(3 * sec)
-			h.SetClock(0)
+			u.setClock(h, 0)
 			time.Sleep(2 * sec)
 		}
 		u.verify()
@@ -179,10 +178,9 @@ var stories = map[string]func(*run){
 		u.kill(h) // A restarted home needs a command for its next epoch.
 		u.start(h)
 		time.Sleep(200 * ms)
-		u.clocksMoved = true
-		h.SetClock(2 * time.Hour)
+		u.setClock(h, 2 * time.Hour)
 		time.Sleep(30 * sec)
-		h.SetClock(0)
+		u.setClock(h, 0)
 		u.verify()
 	},
 

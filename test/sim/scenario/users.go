@@ -27,6 +27,9 @@ type users struct {
 	working   sync.WaitGroup // the producers
 	operating sync.WaitGroup // the operator
 	backup    *savedBackup   // the last backup that has succeeded
+	promises  []promise
+	// lastChecks are those of the features in use.
+	lastChecks []func()
 	// patience is the longest wait that the check of progress allows.
 	patience time.Duration
 }
@@ -100,6 +103,11 @@ type queue struct {
 	// steady makes the consumer ack every message at once.
 	steady     bool
 	partitions map[uint32]*partition
+
+	layout check.Setting[layout]
+	stops  check.Stops
+	// pausing says that a resume is still to come, or may yet take effect. It would end a further pause.
+	pausing bool
 }
 
 type partition struct {

@@ -71,3 +71,39 @@ func TestCopiesCountEachDiskOnce(t *testing.T) {
 	}
 	require.Empty(t, c.open)
 }
+
+func TestAWaitMayEndEarlyByTheOffsetsOfItsOwnTime(t *testing.T) {
+	var c Clocks
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	require.Zero(t, c.Spread(at(0)))
+	c.Set("h1", time.Minute, at(1))
+	c.Set("h2", -time.Second, at(2))
+	c.Set("h1", 0, at(3))
+	require.Equal(t, time.Minute+time.Second, c.Spread(at(0)))
+	require.Equal(t, time.Second, c.Spread(at(4)))
+	c.Set("h2", 0, at(5))
+	require.Zero(t, c.Spread(at(6)))
+}
+
+func TestASettingHasItsLastConfirmedValueOrAnUnsureOne(t *testing.T) {
+	var s Setting[int]
+	require.NoError(t, s.Check(7))
+	s.Confirmed(1)
+	s.Unsure(2)
+	s.Confirmed(3)
+	require.NoError(t, s.Check(2))
+	require.NoError(t, s.Check(3))
+	require.ErrorContains(t, s.Check(1), "has made it 3")
+}
+
+func TestAStopBindsOnlyDeliveriesThatSurelyBeginInIt(t *testing.T) {
+	var s Stops
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	stop := &Stop{From: at(5)}
+	s.Add(stop)
+	require.NoError(t, s.Delivered(at(4), at(9)))
+	require.ErrorContains(t, s.Delivered(at(6), at(9)), "at least 1s after")
+	stop.Until = at(8)
+	require.NoError(t, s.Delivered(at(6), at(9)))
+	require.Error(t, s.Delivered(at(6), at(7)))
+}

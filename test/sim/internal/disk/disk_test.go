@@ -110,3 +110,15 @@ func TestAFullDiskTakesAPartAndThenNothing(t *testing.T) {
 	require.Zero(t, d.Remove(Name{d.Root(), "f"}, false))
 	create(t, d, "g", "0123456789")
 }
+
+func TestAFlippedBitOutlastsAPowerLoss(t *testing.T) {
+	d := New(Strict, 1<<20)
+	n := create(t, d, "f", "abc")
+	n.BeginSync().End()
+	d.Root().BeginSync().End()
+	write(t, n, 0, "x")
+	n.Flip(1, 0)
+	require.Equal(t, "xcc", read(d, "f"))
+	d.LosePower(rand.New(rand.NewPCG(1, 1)))
+	require.Equal(t, "acc", read(d, "f"))
+}

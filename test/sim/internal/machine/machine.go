@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"os"
 	"runtime/debug"
+	"strings"
+	"syscall"
 	"time"
 	"unsafe"
 
@@ -22,8 +24,8 @@ type Machine struct {
 	Drive Drive
 	// OnSync, if not nil, is called when an fsync has begun. It may end the process that waits for the fsync.
 	OnSync func(path string)
-	// Packets counts the writes to sockets, and Syncs the fsyncs.
-	Packets, Syncs int
+	// Packets counts the writes to sockets, Syncs the fsyncs, and DiskErrors the calls that the disk has failed.
+	Packets, Syncs, DiskErrors int
 
 	world      *World
 	process    *process // nil if none runs
@@ -42,7 +44,7 @@ type Exit struct {
 	// Err is what main has returned, or the panic with its stack.
 	Err      error
 	Panicked bool
-	// DiskFailed says that the disk has given the process an error, or has been full.
+	// DiskFailed says that the text of Err names an error that the disk has given this process.
 	DiskFailed bool
 }
 
@@ -52,7 +54,7 @@ type process struct {
 	runtime    unsafe.Pointer
 	files      map[uintptr]*file
 	onExit     func(Exit)
-	diskFailed bool
+	diskErrors map[syscall.Errno]bool
 	offline    bool // its disk takes no time and never fails
 }
 
@@ -67,7 +69,7 @@ func Current() *Machine {
 }
 
 func (m *Machine) newProcess(onExit func(Exit)) *process {
-	p := &process{Machine: m, files: map[uintptr]*file{}, onExit: onExit}
+	p := &process{Machine: m, files: map[uintptr]*file{}, onExit: onExit, diskErrors: map[syscall.Errno]bool{}}
 	p.runtime = simNewProcess(p, &m.wallOffset)
 	return p
 }
@@ -115,7 +117,9 @@ func (p *process) exit(e Exit) {
 	if p.process == p {
 		p.Kill()
 	}
-	e.DiskFailed = p.diskFailed
+	for errno := range p.diskErrors {
+		e.DiskFailed = e.DiskFailed || e.Err != nil && strings.Contains(e.Err.Error(), errno.Error())
+	}
 	p.onExit(e)
 	select {}
 }

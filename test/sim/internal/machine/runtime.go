@@ -13,6 +13,12 @@ func simRun(seed uint64, kernel func(uintptr, [5]uintptr, [5]unsafe.Pointer) (ui
 //go:linkname simSteps runtime.simSteps
 func simSteps() uint64
 
+//go:linkname simLimitSteps runtime.simLimitSteps
+func simLimitSteps(most uint64, text string)
+
+//go:linkname simBusiest runtime.simBusiest
+func simBusiest() uint64
+
 //go:linkname simNewProcess runtime.simNewProcess
 func simNewProcess(owner any, wallOffset *int64) unsafe.Pointer
 

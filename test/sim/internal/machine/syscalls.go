@@ -75,7 +75,8 @@ func (p *process) call(trap uintptr, a *args) (n int, errno unix.Errno) {
 		n, errno = p.callOnFile(trap, a)
 	}
 	if errno == unix.EIO || errno == unix.ENOSPC {
-		p.diskFailed = true
+		p.diskErrors[errno] = true
+		p.DiskErrors++
 	}
 	return n, errno
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tierq/tierq/internal/memnet"
 	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/test/sim/internal/outcome"
 )
 
 // World holds the machines and their network.
@@ -45,6 +46,9 @@ const (
 	firstFD = 1 << 28
 	// stepsPerCollection is the number of goroutine switches between two garbage collections.
 	stepsPerCollection = 300_000
+	// stepsPerInstant bounds the turns of goroutines, selects, system calls and looks at the clock between two moves of
+	// the time. A loop without a pause would otherwise stop the time for good.
+	stepsPerInstant = 500_000
 )
 
 // Run calls main on virtual time, outside any process. The program must have GOMAXPROCS=1 and GOGC=off, and main must
@@ -64,6 +68,7 @@ func Run(seed uint64, main func(*World)) {
 		}
 		return uintptr(n), uintptr(errno)
 	}
+	simLimitSteps(stepsPerInstant, outcome.Spin)
 	simRun(seed, kernel, func(why, crashOutput any) { self().crash(why, crashOutput) }, func() {
 		r := rand.New(rand.NewPCG(seed, 1))
 		w := &World{Net: &memnet.Net{Window: 256 << 10, KeepAlive: true, Rand: r}, rand: r, lastFD: firstFD}
@@ -83,6 +88,9 @@ func Run(seed uint64, main func(*World)) {
 
 // Elapsed returns the virtual time since the beginning.
 func (w *World) Elapsed() time.Duration { return time.Since(w.began) }
+
+// BusiestInstant returns the most steps that one instant has had.
+func (w *World) BusiestInstant() uint64 { return simBusiest() }
 
 // Outside runs f in no process, so that its files are real.
 func Outside(f func()) {

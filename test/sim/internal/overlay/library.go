@@ -82,6 +82,9 @@ func libraryEdits() (edits []Edit) {
 		"ret, supported := 0, false")
 	edit("syscall/zsyscall_linux_amd64.go", "rawSyscallNoError(SYS_GETPID, 0, 0, 0)", "1, 0")
 
+	// A loop around a select that never waits is a spin too.
+	edit("runtime/select.go", "scases := cas1[:ncases:ncases]", "simStep(getg()); @")
+
 	// The order of a map does not depend on the addresses in its keys.
 	edit("internal/runtime/maps/runtime.go", "func fatal(s string)",
 		"@; var Hash func(*abi.MapType, unsafe.Pointer, uintptr) uintptr; "+
