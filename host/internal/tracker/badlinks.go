@@ -16,8 +16,8 @@ const (
 	// lossyStall is how long a connection that loses packets can stall before it is replaced. A host behind such links
 	// cannot tell a dead host from a stalled connection any sooner, nor a recovery from a lack of news.
 	lossyStall = 5 * time.Second
-	// verdictTime is how long the health monitor takes to find that a host's links lose packets.
-	verdictTime = 2 * time.Second
+	// verdictTime is how long the health monitor takes to find that a host's links lose packets or are cut.
+	verdictTime = 3 * time.Second
 )
 
 // NoteBadLinks records that the health monitor finds this host's own links slow, lossy or cut just now.

@@ -90,6 +90,29 @@ var standbyStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A leader on 2 + 1 loses packets to the witness, and then none reaches the other full host. If the leader went on
+	// with the witness, that host could never take over.
+	"lossy-leader-without-follower": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
+		u.open()
+		u.watchQueue(client.QueueSpec{Partitions: 1}, streaming, 50*ms)
+		time.Sleep(6 * sec)
+		q := u.queues[0]
+		leader := u.leaderOf(q)
+		follower := u.others(leader)[0]
+		lossy, cut := memnet.Link{From: leader.IP, To: u.hosts[2].IP}, memnet.Link{From: leader.IP, To: follower.IP}
+		u.world.Net.SetLoss(lossy, 0.15)
+		time.Sleep(2 * sec)
+		u.world.Net.Cut(cut)
+		time.Sleep(progressWithin)
+		if u.leaderOf(q) != follower {
+			u.fail("progress: %v still leads behind its bad links", leader)
+		}
+		u.world.Net.SetLoss(lossy, 0)
+		u.world.Net.Heal(cut)
+		u.verify()
+	},
+
 	// All links of a leader on 2 + 1 lose packets. Only that leader has the entries that the other full host lacks.
 	"lossy-leader": func(r *run) {
 		u := watched(r, "FFW")
