@@ -79,9 +79,7 @@ func (n *Node) openFleet() error {
 	n.growths = fleet.NewGrowths(n.member, n.metrics.failures.WithLabelValues(workGrowth), n.cfg.growthAt)
 	n.quotas = fleet.NewQuotas(n.member, fleet.Bounds(n.cfg.Bounds), n.cfg.Trail.auditLog())
 	n.access = fleet.NewAccess(n.quotas, n.cfg.needsTokens(), operator)
-	n.lags = fleet.NewStandbyLags(n.member)
-	n.hostCalls = &fleet.Hosts{Leaders: n.leaders, Events: n.events, Lags: n.lags}
-	n.accessCalls, n.fleetCalls = n.access, n.growths
+	n.hostCalls, n.accessCalls, n.fleetCalls = &fleet.Hosts{Leaders: n.leaders, Events: n.events}, n.access, n.growths
 	return err
 }
 

@@ -75,7 +75,6 @@ type Node struct {
 	leaders *fleet.Leaders
 	growths *fleet.Growths
 	stops   *fleet.Stops
-	lags    *fleet.StandbyLags
 	arrival *fleet.Arrival
 
 	moveTasks *movetask.Tasks // nil on a witness host
@@ -290,8 +289,8 @@ func (n *Node) serve(ls Listeners) {
 		n.raft.Peers().Handle(peerv1connect.NewAppliedServiceHandler(n.member.AppliedService()))
 		n.stops.Mount()
 		n.expectBackups()
-		n.measuring = n.lags.Start()
-		n.probes.collector.Add("standby", standbyCollector(n.lags))
+		n.measuring = n.member.MeasureStandbys()
+		n.probes.collector.Add("standby", standbyCollector(n.member))
 		n.probes.collector.Add("quotas", n.quotas)
 		n.probes.collector.Add("tenants", totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}

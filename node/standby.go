@@ -21,9 +21,9 @@ var (
 )
 
 // standbyCollector exports how far the standby hosts are behind.
-func standbyCollector(lags *fleet.StandbyLags) prometheus.Collector {
+func standbyCollector(m *fleet.Member) prometheus.Collector {
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
-		s := lags.Status()
+		s := m.StandbyStatus()
 		if s == nil {
 			return
 		}

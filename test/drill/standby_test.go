@@ -135,7 +135,8 @@ func (d *drilling) createWideQueues(c *client.Client) (all []*traffic) {
 	partitions := uint32(rig.Size(4, 64))
 	for i := range rig.Size(2, 16) {
 		name := fmt.Sprint("wide-", i)
-		d.f.CreateQueue(c, name, &tierqv1.QueueOptions{Partitions: partitions})
+		_, err := c.CreateQueue(d.t.Context(), &tierqv1.CreateQueueRequest{Name: name, Partitions: partitions})
+		require.NoError(d.t, err)
 		d.f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "workers"})
 		all = append(all, d.publishCounted(c, name, 2*uint64(partitions)))
 	}

@@ -18,7 +18,6 @@ import (
 type Hosts struct {
 	*Leaders
 	Events *event.Ring
-	Lags   *StandbyLags
 }
 
 // ListHosts implements api.Hosts.
@@ -34,7 +33,7 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	}
 	out := api.HostList{
 		RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout)),
-		Backup: hs.BackupStatus(v), Standby: hs.Lags.Status(),
+		Backup: hs.BackupStatus(v), Standby: hs.StandbyStatus(),
 	}
 	out.NewReplicas, out.NewWitnesses = Layout(v, hs.raft.DownHosts())
 	inUse := v.Load()

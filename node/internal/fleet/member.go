@@ -20,6 +20,7 @@ import (
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/bounded"
 	"github.com/tierq/tierq/node/internal/partition"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -33,8 +34,10 @@ type Member struct {
 
 	addressing   atomic.Pointer[addressing]
 	backupsSince atomic.Pointer[time.Time] // nil: no backups are expected
-	lobby        partition.Lobby
-	coldReads    bounded.Group // of receives
+	// standbyStatus is the last result of MeasureStandbys.
+	standbyStatus atomic.Pointer[tierqv1.StandbyStatus]
+	lobby         partition.Lobby
+	coldReads     bounded.Group // of receives
 
 	mu      sync.RWMutex
 	parts   map[uint64]*partition.Partition // in service, by shard

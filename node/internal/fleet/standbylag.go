@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -21,31 +20,22 @@ const (
 	coldLagEvery = time.Minute
 )
 
-// StandbyLags measures how far the standby hosts are behind. Every host gets the reports of all replicas, so any host
-// can measure the whole fleet without a call. Status is safe for concurrent use.
-type StandbyLags struct {
-	member *Member
-	status atomic.Pointer[tierqv1.StandbyStatus]
-}
+// StandbyStatus returns the last measurement of the standbys, which nobody may change; nil if the fleet has none.
+func (m *Member) StandbyStatus() *tierqv1.StandbyStatus { return m.standbyStatus.Load() }
 
-// NewStandbyLags returns a StandbyLags that measures nothing before Start.
-func NewStandbyLags(m *Member) *StandbyLags { return &StandbyLags{member: m} }
-
-// Status returns the last measurement, which nobody may change; nil if the fleet has no standby.
-func (s *StandbyLags) Status() *tierqv1.StandbyStatus { return s.status.Load() }
-
-// Start measures in the background until stop is called.
-func (s *StandbyLags) Start() (stop func()) {
+// MeasureStandbys measures how far the standby hosts are behind, in the background, until stop is called. Every host
+// gets the reports of all replicas, so any host can measure the whole fleet without a call.
+func (m *Member) MeasureStandbys() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.run(ctx)
+		m.measureStandbys(ctx)
 	}()
 	return func() { cancel(); <-done }
 }
 
-func (s *StandbyLags) run(ctx context.Context) {
+func (m *Member) measureStandbys(ctx context.Context) {
 	ticker := time.NewTicker(lagEvery)
 	defer ticker.Stop()
 	var meter lagMeter
@@ -56,26 +46,25 @@ func (s *StandbyLags) run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		v, now := s.member.raft.Catalog(), time.Now()
+		v, now := m.raft.Catalog(), time.Now()
 		if !v.HasStandby() {
 			meter, nextCold = lagMeter{}, time.Time{}
-			s.status.Store(nil)
+			m.standbyStatus.Store(nil)
 			continue
 		}
-		shards := s.member.Active(v)
+		shards := m.Active(v)
 		if !now.Before(nextCold) {
 			shards = v.Shards()
-			if s.member.Uptime() >= startGrace { // The first reports have come.
+			if m.Uptime() >= startGrace { // The first reports have come.
 				nextCold = now.Add(coldLagEvery)
 			}
 		}
-		s.status.Store(meter.measure(now, v, shards, s.position))
+		m.standbyStatus.Store(meter.measure(now, v, shards, m.position))
 	}
 }
 
 // position is a positionFunc.
-func (s *StandbyLags) position(shard uint64, r catalog.Replica) (applied, last uint64, known bool) {
-	m := s.member
+func (m *Member) position(shard uint64, r catalog.Replica) (applied, last uint64, known bool) {
 	if r.HostID != m.id {
 		report, ok := m.raft.Peers().Reported(r.HostID, shard)
 		return report.Applied, report.LastIndex, ok && report.Replica == uint64(r.ID)

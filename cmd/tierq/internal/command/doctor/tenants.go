@@ -24,8 +24,8 @@ func examineFleet(ctx context.Context, a *cli.App, c *client.Client, d *examinat
 	if l, err := c.ListHosts(ctx); err == nil {
 		d.Hosts(l)
 		for _, lag := range l.GetStandby().GetHosts() {
-			a.Note("standby host %d is %ds behind; log entries that it lacks: %d", lag.Host, lag.LagMs/1000,
-				lag.LagEntries)
+			a.Note(fmt.Sprintf("standby host %d is %ds behind; log entries that it lacks: %d", lag.Host,
+				lag.LagMs/1000, lag.LagEntries))
 		}
 	} else if !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
 		d.Stalled(func() { d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err) })
