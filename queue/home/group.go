@@ -94,6 +94,7 @@ func (g *group) pump() {
 		again = min(again, g.refuseStarved(now), l.nextEvent(served.now, served.stamp, g.waiters.n > 0))
 		l.peak = max(l.peak, l.weight())
 		l.share.report(l.leased, l.weight(), g.starved())
+		l.selfCheck()
 	}
 	if g.faults.count != faults { // a read that has just failed is not repeated at once
 		again = max(again, now+firstHold)

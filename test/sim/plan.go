@@ -34,12 +34,14 @@ var seeded = []struct {
 	scenario     string
 	fixed, share int
 }{
-	{"chaos", 12, 250},
+	{"chaos", 12, 240},
 	{"progress", 6, 120},
 	{"features", 4, 200},
+	{"fleet", 1, 200},
 	{"hosts", 2, 100},
 	{"rot", 2, 75},
 	{"cancel", 1, 50},
+	{"feature/backlog", 0, 10},
 	{"model", 0, 5},
 }
 

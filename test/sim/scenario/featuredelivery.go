@@ -209,14 +209,18 @@ func usePriorities(s *usage) func() {
 // success.
 func useBatches(s *usage) func() {
 	g := retrying()
-	g.KeyBatches = true
+	g.KeyBatches, g.SingleActiveConsumer = true, s.oneIn(3)
 	s.declare(client.QueueSpec{Partitions: s.oneOrTwo(), KeyOrder: true}, g)
 	last := 0
 	s.every(2*sec, func(int) {
 		var batch []client.Message
-		for range 1 + s.rand.IntN(12) {
+		size, keys := 1+s.rand.IntN(12), 3
+		if last == 0 && s.oneIn(3) { // One key has more messages than a home tracks of it.
+			size, keys = 400, 1
+		}
+		for range size {
 			last++
-			batch = append(batch, client.Message{Body: bodyOf(last), Key: bodyOf(s.rand.IntN(3))})
+			batch = append(batch, client.Message{Body: bodyOf(last), Key: bodyOf(s.rand.IntN(keys))})
 		}
 		s.put(batch...)
 	})
@@ -235,12 +239,15 @@ func useBatches(s *usage) func() {
 		s.done[idOf(d.Body)] = true
 		return nil
 	}
-	for range 2 {
-		c := s.newClient("")
+	for _, name := range []string{"a", "b"} {
+		c, o := s.newClient(""), client.ConsumeOptions{Concurrency: 4, KeyBatches: true, Consumer: name}
 		go func() {
-			err := c.Consume(s.ctx, s.name, group, handle, client.ConsumeOptions{Concurrency: 4, KeyBatches: true})
-			if s.ctx.Err() == nil {
-				s.breach("a consumer has ended: %v", err)
+			for s.ctx.Err() == nil { // The worker stops now and then, and gives back what it has not started.
+				ctx, stop := context.WithCancel(s.ctx)
+				time.AfterFunc(2*sec+s.upTo(20*sec), stop)
+				if err := c.Consume(ctx, s.name, group, handle, o); ctx.Err() == nil {
+					s.breach("a consumer has ended: %v", err)
+				}
 			}
 		}()
 	}
@@ -275,7 +282,7 @@ func useCrashes(s *usage) func() {
 		}
 	}
 	s.serve(s.ctx, group, client.ReceiveOptions{Max: 8, Wait: sec, Consumer: "worker"}, work)
-	s.every(8*sec, func(int) {
+	s.every(2*sec, func(int) {
 		asked := time.Now()
 		claimed, _ := s.client.ClaimIdle(s.ctx, s.name, group, client.ClaimOptions{Consumer: "idle", MinIdle: 500 * ms})
 		for _, d := range claimed.Deliveries {
@@ -288,6 +295,12 @@ func useCrashes(s *usage) func() {
 			if !s.done[id] { // A job whose deliveries were all lost on their way is dead too.
 				s.awaitJob(ids[id], tierqv1.JobState_JOB_STATE_DEAD)
 			}
+		}
+		s.finally("the dead letters cannot be purged", func(ctx context.Context) error {
+			return errorOf(s.client.PurgeDeadLetters(ctx, s.name, group))
+		})
+		if s.owed[3] {
+			s.awaitJob(ids[3], tierqv1.JobState_JOB_STATE_FINISHED)
 		}
 	}
 }

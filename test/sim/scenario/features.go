@@ -12,10 +12,10 @@ import (
 // its last check, which runs once the fleet is whole.
 var features = map[string]func(*usage) (lastCheck func()){
 	"dedup": useDedup, "schedule": useSchedule, "filters": useFilters, "groups": useGroups, "expiry": useExpiry,
-	"quota": useQuota,
+	"quota": useQuota, "catalog": useCatalog,
 
 	"extend": useExtend, "rate": useRate, "hold": useHold, "priorities": usePriorities, "batches": useBatches,
-	"crashes": useCrashes, "homes": useHomes,
+	"crashes": useCrashes, "homes": useHomes, "backlog": useBacklog,
 
 	"letters": useLetters, "move": useMove, "bulk": useBulk,
 
@@ -27,10 +27,10 @@ var commandFeatures = []string{"delayed", "remove", "pause"}
 
 func cancels(r *run) { withFeatures(r, commandFeatures...) }
 
-// anyFeatures is the scenario "features".
+// anyFeatures is the scenario "features". It leaves out the large backlog, which costs more CPU than all others.
 func anyFeatures(r *run) {
-	isCommand := func(name string) bool { return slices.Contains(commandFeatures, name) }
-	withFeatures(r, shuffled(r, slices.DeleteFunc(slices.Sorted(maps.Keys(features)), isCommand))[:4]...)
+	apart := func(name string) bool { return slices.Contains(commandFeatures, name) || name == "backlog" }
+	withFeatures(r, shuffled(r, slices.DeleteFunc(slices.Sorted(maps.Keys(features)), apart))[:4]...)
 }
 
 // withFeatures uses some features beside faults, and beside admin calls that move their queues.

@@ -65,7 +65,8 @@ var procedures = map[string]procedure{
 		u.loseStayer(h, stayers)
 		return func() { u.removeDrained(h) }
 	}},
-	"cancel-layouts": {[]string{"FFWF", "FFWF", "FFWFFF"}, func(u *users) func() { return u.cancelLayouts }},
+	"forced-recovery": {[]string{"FFW", "FFF"}, (*users).forceRecovery},
+	"cancel-layouts":  {[]string{"FFWF", "FFWF", "FFWFFF"}, func(u *users) func() { return u.cancelLayouts }},
 }
 
 // anyProcedure is the scenario "hosts".

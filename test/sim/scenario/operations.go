@@ -117,8 +117,12 @@ func (u *users) changeLayout(ctx context.Context, q *queue, _ *host) error {
 		return errUnfit
 	}
 	to := u.anyLayout()
-	_, err := u.client.ChangeLayout(ctx, q.name, to.change())
-	noteAnswer(&q.layout, to, err)
+	change := to.change()
+	change.DryRun = u.oneIn(4)
+	_, err := u.client.ChangeLayout(ctx, q.name, change)
+	if !change.DryRun {
+		noteAnswer(&q.layout, to, err)
+	}
 	u.promiseLayout(q)
 	return err
 }

@@ -3,10 +3,14 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"io"
 	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -40,12 +44,14 @@ var damages = map[string]func(u *users){
 		u.wrongLog, h.remedy = h, u.remedyLog(h)
 		u.moveAside(h, "wal")
 	},
-	"lost-disk": (*users).loseDisk,
+	"lost-disk":  (*users).loseDisk,
+	"older-copy": (*users).restoreOlderCopy,
+	"record":     (*users).changeRecord,
 }
 
 // anyDamage is the scenario "rot". A flipped bit has the most places to be in.
 func anyDamage(r *run) {
-	withDamage(r, pick(r, append(slices.Sorted(maps.Keys(damages)), "table", "table", "table", "log", "log")...))
+	withDamage(r, pick(r, append(slices.Sorted(maps.Keys(damages)), "table", "table", "table", "log", "log", "record")...))
 }
 
 func withDamage(r *run, name string) {
@@ -66,6 +72,24 @@ func withDamage(r *run, name string) {
 	u.shake(u.rand.IntN(3))
 	u.operating.Wait()
 	u.verify()
+	u.verifyLog(pick(r, u.hosts...))
+}
+
+// verifyLog reads all of a host's log, as `tierq wal verify` and `tierq wal dump` do. It skips a log that the scenario
+// has damaged, which may keep a flipped bit in an entry that nobody needs.
+func (f *fleet) verifyLog(h *host) {
+	if h == f.wrongLog {
+		return
+	}
+	f.terminate(h)
+	h.Inspect(func() {
+		var text strings.Builder
+		report, err := wal.Verify(h.dataDir() + "/wal")
+		f.must(errors.Join(err, report.Print(&text), wal.Dump(io.Discard, report.Dir)), "safety: the log of %v", h)
+		if len(report.Problems) > 0 {
+			f.fail("safety: the log of %v is damaged:\n%s", h, &text)
+		}
+	})
 }
 
 // stopAny ends one of some hosts, in any way.
@@ -139,5 +163,35 @@ func (u *users) loseDisk() {
 	u.operating.Go(func() {
 		u.awaitExit(h)
 		u.replaceLost(h)
+	})
+}
+
+// restoreOlderCopy starts a host from a snapshot of its disk, which lacks some seconds of its votes and entries. The
+// host must exit, and the operator then follows RB-18.
+func (u *users) restoreOlderCopy() {
+	q := u.live()[0]
+	p, err := u.anyPartition(q.ctx, q)
+	u.must(err, "locate %s", q.name)
+	h := u.hosts[pick(u.run, p.Replicas...).Host-1]
+	older := h.Disk.Clone()
+	for written := h.readLog(); reflect.DeepEqual(h.readLog(), written); {
+		time.Sleep(sec)
+	}
+	time.Sleep(2 * sec)
+	u.awaitCurrent()
+	u.powerOff(h)
+	u.say("fault", "%v gets an older copy of its disk", h)
+	h.Disk, u.wrongLog = older, h
+	refused, remedy := false, u.remedyLog(h)
+	h.remedy = func(err error) bool {
+		refused = true
+		return remedy(err)
+	}
+	u.start(h)
+	u.step("the exit of "+h.Name, func(context.Context) error {
+		if !refused {
+			return errors.New("the host runs with an outdated directory")
+		}
+		return nil
 	})
 }

@@ -160,7 +160,7 @@ var stories = map[string]func(*run){
 		u.open()
 		w := workload{pause: sec, consumer: polling, spec: client.QueueSpec{Partitions: 1, KeyOrder: true}}
 		for _, h := range u.hosts {
-			u.setClock(h, 2 * sec) // The other hosts do not know yet, so the host still gets the lead of new queues.
+			u.setClock(h, 2*sec) // The other hosts do not know yet, so the host still gets the lead of new queues.
 			for range 3 {
 				u.addQueue(w)
 			}
@@ -178,7 +178,7 @@ var stories = map[string]func(*run){
 		u.kill(h) // A restarted home needs a command for its next epoch.
 		u.start(h)
 		time.Sleep(200 * ms)
-		u.setClock(h, 2 * time.Hour)
+		u.setClock(h, 2*time.Hour)
 		time.Sleep(30 * sec)
 		u.setClock(h, 0)
 		u.verify()

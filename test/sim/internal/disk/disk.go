@@ -46,6 +46,13 @@ func New(model Model, capacity int64) *Disk {
 	return d
 }
 
+// Clone returns a copy of the disk, like a snapshot of a volume. All of it is durable.
+func (d *Disk) Clone() *Disk {
+	c := &Disk{Model: d.Model, Capacity: d.Capacity, OnSaved: d.OnSaved, used: d.used, clock: d.clock}
+	c.root = d.root.clone(c, map[uint64]*Inode{})
+	return c
+}
+
 // Root returns the root directory.
 func (d *Disk) Root() *Inode { return d.root }
 

@@ -122,3 +122,14 @@ func TestAFlippedBitOutlastsAPowerLoss(t *testing.T) {
 	d.LosePower(rand.New(rand.NewPCG(1, 1)))
 	require.Equal(t, "acc", read(d, "f"))
 }
+
+func TestACloneKeepsWhatTheDiskHad(t *testing.T) {
+	d := New(Strict, 1<<20)
+	n := create(t, d, "f", "abc")
+	c := d.Clone()
+	write(t, n, 0, "x")
+	c.LosePower(rand.New(rand.NewPCG(1, 1)))
+	require.Equal(t, "abc", read(c, "f"))
+	require.Equal(t, "xbc", read(d, "f"))
+	require.Equal(t, d.Used(), c.Used())
+}

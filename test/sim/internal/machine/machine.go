@@ -19,7 +19,9 @@ import (
 type Machine struct {
 	Name string
 	IP   netip.Addr
-	Disk *disk.Disk
+	// Hostname, if not empty, is what the kernel reports in place of Name.
+	Hostname string
+	Disk     *disk.Disk
 	// Drive decides how long the disk takes, and when it fails.
 	Drive Drive
 	// OnSync, if not nil, is called when an fsync has begun. It may end the process that waits for the fsync.

@@ -3,6 +3,7 @@
 package machine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"os"
@@ -60,7 +61,7 @@ func (p *process) call(trap uintptr, a *args) (n int, errno unix.Errno) {
 			limit.Cur, limit.Max = 1<<20, 1<<20
 		}
 	case unix.SYS_UNAME:
-		copy((*unix.Utsname)(a.pointer(0)).Nodename[:], p.Name)
+		copy((*unix.Utsname)(a.pointer(0)).Nodename[:], cmp.Or(p.Hostname, p.Name))
 	case unix.SYS_STATFS, unix.SYS_FSTATFS:
 		free := uint64(max(0, p.Disk.Capacity-p.Disk.Used())) / disk.PageBytes
 		*(*unix.Statfs_t)(a.pointer(1)) = unix.Statfs_t{Bsize: disk.PageBytes, Frsize: disk.PageBytes,
