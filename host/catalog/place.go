@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"maps"
-	"slices"
 
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -84,11 +83,10 @@ func (pl *placer) hostsFor(shard uint64, l Layout) (best []candidate) {
 // fullHostsFor returns the best hosts for the full replicas of a new partition, or nil if there are too few.
 func (pl *placer) fullHostsFor(s vacancy) (hosts []candidate) {
 	for range s.fullReplicas {
-		all := pl.candidates(s, lacksRoom)
-		if len(all) == 0 {
+		best, found := pl.best(s, lacksRoom)
+		if !found {
 			return nil
 		}
-		best := slices.MinFunc(all, candidate.compare)
 		hosts = append(hosts, best)
 		s.Replicas = append(s.Replicas, Replica{ID: queue.ReplicaID(len(s.Replicas) + 1), HostID: best.ID})
 	}

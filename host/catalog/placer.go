@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 
@@ -229,19 +230,30 @@ type candidate struct {
 
 func (a candidate) compare(b candidate) int { return a.rating.compare(b.rating) }
 
-// candidates returns the hosts whose obstacle is at most worst, in no useful order.
-func (pl *placer) candidates(s vacancy, worst obstacle) (out []candidate) {
-	for _, h := range pl.hosts {
-		if r := pl.rate(s, h); r.obstacle <= worst {
-			out = append(out, candidate{h, r})
+// candidates returns the hosts whose obstacle is at most worst, by id.
+func (pl *placer) candidates(s vacancy, worst obstacle) iter.Seq[candidate] {
+	return func(yield func(candidate) bool) {
+		for _, h := range pl.hosts {
+			if r := pl.rate(s, h); r.obstacle <= worst && !yield(candidate{h, r}) {
+				return
+			}
 		}
 	}
-	return out
 }
 
 // ranked is candidates, the best first.
 func (pl *placer) ranked(s vacancy, worst obstacle) []candidate {
-	return slices.SortedFunc(slices.Values(pl.candidates(s, worst)), candidate.compare)
+	return slices.SortedFunc(pl.candidates(s, worst), candidate.compare)
+}
+
+// best is the first of ranked.
+func (pl *placer) best(s vacancy, worst obstacle) (best candidate, found bool) {
+	for c := range pl.candidates(s, worst) {
+		if !found || c.compare(best) < 0 {
+			best, found = c, true
+		}
+	}
+	return best, found
 }
 
 // count adds a planned move to the loads. Either host may be 0.
@@ -253,8 +265,8 @@ func (pl *placer) count(s vacancy, from, to uint64) {
 
 // choose gives a planned move the best host, or the reason why there is none.
 func (pl *placer) choose(s vacancy, m *Planned) {
-	if all := pl.candidates(s, noObstacle); len(all) > 0 {
-		m.ToHost, m.Reason = slices.MinFunc(all, candidate.compare).ID, ""
+	if best, found := pl.best(s, noObstacle); found {
+		m.ToHost, m.Reason = best.ID, ""
 		pl.count(s, m.FromHost, m.ToHost)
 		return
 	}

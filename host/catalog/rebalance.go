@@ -145,8 +145,8 @@ func (b *balancer) fillStandbys() {
 			if !ok || s.role != HostFull {
 				continue
 			}
-			if to := b.ranked(s, noObstacle); len(to) > 0 && !to[0].wrongKind && !to[0].fillsUp {
-				b.move(s, r.HostID, to[0].ID)
+			if to, found := b.best(s, noObstacle); found && !to.wrongKind && !to.fillsUp {
+				b.move(s, r.HostID, to.ID)
 			}
 		}
 	}

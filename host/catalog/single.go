@@ -69,7 +69,7 @@ func (d *data) single() bool {
 // singleHost is the host for a partition of one replica. The host that formed the fleet comes first, so that the queues
 // of one replica do not depend on several hosts.
 func (pl *placer) singleHost(s vacancy) []candidate {
-	hosts := pl.candidates(s, lacksRoom)
+	hosts := pl.ranked(s, lacksRoom)
 	first := pl.d.placements.at(ShardID).Replicas[0].HostID
 	if i := slices.IndexFunc(hosts, func(h candidate) bool { return h.ID == first }); i >= 0 {
 		return hosts[i : i+1]

@@ -44,7 +44,9 @@ func (v *View) Host(id uint64) (Host, bool) {
 
 // Hosts returns all hosts by id.
 func (v *View) Hosts() []Host {
-	return slices.SortedFunc(maps.Values(v.d.hosts), func(a, b Host) int { return cmp.Compare(a.ID, b.ID) })
+	hosts := slices.AppendSeq(slices.Grow([]Host(nil), len(v.d.hosts)), maps.Values(v.d.hosts))
+	slices.SortFunc(hosts, func(a, b Host) int { return cmp.Compare(a.ID, b.ID) })
+	return hosts
 }
 
 // Queue returns a queue by name; tenant "" is DefaultTenant.

@@ -196,6 +196,8 @@ type Config struct {
 
 // Peers is one host's side of the peer API. Its methods may be called from any goroutine.
 type Peers struct {
+	services sync.Map // the results of Service, by host
+
 	cfg       Config
 	log       *zap.Logger
 	processID uint64
@@ -328,10 +330,14 @@ func (p *Peers) Client(hostID uint64) (httpClient *http.Client, baseURL string) 
 	return c, "http://host-" + strconv.FormatUint(hostID, 10)
 }
 
-// Service returns a client of another host's PeerService.
+// Service returns a client of another host's PeerService. The client is kept, because making it costs as much as a
+// report does.
 func (p *Peers) Service(hostID uint64) peerv1connect.PeerServiceClient {
-	c, url := p.Client(hostID)
-	return peerv1connect.NewPeerServiceClient(c, url)
+	service, ok := p.services.Load(hostID)
+	if !ok {
+		service, _ = p.services.LoadOrStore(hostID, peerv1connect.NewPeerServiceClient(p.Client(hostID)))
+	}
+	return service.(peerv1connect.PeerServiceClient)
 }
 
 // HelloAt asks who answers at an address; it must be the host. Its errors are *code.Error.

@@ -34,6 +34,9 @@ type result struct {
 // runLimit ends a run with a loop that only computes. The program itself reports any other loop without a pause.
 const runLimit = 10 * time.Minute
 
+// scaleLimit is runLimit for the fleets of dozens of hosts.
+const scaleLimit = 3 * time.Hour
+
 // runAll runs jobs side by side, and passes the results to take, one at a time. It starts no further job once take
 // has returned false.
 func (p *program) runAll(ctx context.Context, jobs []job, take func(result) bool) {
@@ -78,7 +81,11 @@ func (p *program) runRepeatedly(ctx context.Context, j job) result {
 }
 
 func (p *program) run(ctx context.Context, j job, verbose bool) result {
-	ctx, cancel := context.WithTimeout(ctx, runLimit)
+	limit := runLimit
+	if strings.HasPrefix(j.scenario, "scale/") {
+		limit = scaleLimit
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.path, "-scenario", j.scenario, "-seed", fmt.Sprint(j.seed),
 		"-at", fmt.Sprint(j.at), fmt.Sprint("-v=", verbose))

@@ -9,10 +9,14 @@ import (
 	"strings"
 	"sync"
 	"time"
+	_ "unsafe" // for go:linkname
 
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/queue/client"
 )
+
+//go:linkname sendQueueLength github.com/lni/dragonboat/v4/internal/transport.sendQueueLen
+var sendQueueLength uint64
 
 // idle leaves a queue alone until the users are quiet, so that the queue can go cold.
 const idle consumer = "no consumer until the end"
@@ -21,6 +25,8 @@ const idle consumer = "no consumer until the end"
 // disk. Nobody helps the repair. One queue in 20 has users all the time, and the others hold a message.
 func hundredHosts(r *run) {
 	const hosts, queues = 100, 2000
+	r.world.WatchHeap()
+	sendQueueLength = 256 // With the engine's 2,048, the queues of all pairs of hosts would take 16 GB.
 	s := settings{shape: strings.Repeat("F", hosts)}
 	s.config.RepairAfter, s.config.MemoryBytes = 5*sec, 128<<20
 	s.config.Cold = node.ColdConfig{Above: 1, After: 5 * sec}
@@ -68,6 +74,7 @@ func (d *damagedFleet) eachQueue(do func(*queue)) {
 // may send and receive 256 KiB a second. The seed's remainder by 4 chooses 9 or 27 hosts, without zones or in three.
 func repairTime(r *run) {
 	const partitions, bodies, bodyBytes = 36, 10, 512 << 10
+	r.world.WatchHeap()
 	hosts, zones := []int{9, 27}[r.seed%2], []int{0, 3}[r.seed/2%2]
 	s := settings{shape: strings.Repeat("F", hosts)}
 	s.config.CatchUp.BytesPerSecond, s.config.CatchUp.MinStateBytes = 256<<10, 1
@@ -96,6 +103,7 @@ func repairTime(r *run) {
 	}
 	time.Sleep(5 * sec)
 	d.lose(h)
+	time.Sleep(3 * sec)
 	began := time.Now()
 	d.declareLost(h)
 	d.within(10*time.Minute, "recovery: a lost host is not replaced", func(ctx context.Context) error {

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"runtime"
+	"runtime/metrics"
 	"sync"
 	"testing/synctest"
 	"time"
@@ -39,6 +40,8 @@ type World struct {
 	rand   *rand.Rand
 	began  time.Time
 	lastFD uintptr
+
+	watchHeap chan struct{}
 }
 
 const (
@@ -72,18 +75,34 @@ func Run(seed uint64, main func(*World)) {
 	simRun(seed, kernel, func(why, crashOutput any) { self().crash(why, crashOutput) }, func() {
 		r := rand.New(rand.NewPCG(seed, 1))
 		w := &World{Net: &memnet.Net{Window: 256 << 10, KeepAlive: true, Rand: r}, rand: r, lastFD: firstFD}
-		w.began = time.Now()
+		w.began, w.watchHeap = time.Now(), make(chan struct{})
 		network.Replace(sockets{w})
 		go main(w)
-		for last := uint64(0); ; time.Sleep(time.Second) {
-			if simSteps()-last > stepsPerCollection {
+		interval := time.Second
+		for last := uint64(0); ; {
+			if interval == time.Second && simSteps()-last > stepsPerCollection || interval < time.Second && heapHasGrown() {
 				synctest.Wait()
 				collect <- struct{}{}
 				<-collect
 				last = simSteps()
 			}
+			select {
+			case <-time.After(interval):
+			case <-w.watchHeap:
+				interval = 2 * time.Millisecond
+			}
 		}
 	})
+}
+
+// WatchHeap collects garbage by the growth of the heap, not by steps. Dozens of hosts can allocate more than the real
+// machine has within one virtual second.
+func (w *World) WatchHeap() { w.watchHeap <- struct{}{} }
+
+func heapHasGrown() bool {
+	samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() > samples[1].Value.Uint64()*5/4+1<<30
 }
 
 // Elapsed returns the virtual time since the beginning.
