@@ -101,12 +101,12 @@ func (m *messageTimer) awaitIdle(h *rig.Host) {
 	})
 }
 
-// timings are the times of publishes and deliveries, by queue.
-type timings struct {
+// messageTimes are the times of publishes and deliveries, by queue.
+type messageTimes struct {
 	publish, delivery [standbyQueues][]time.Duration
 }
 
-func (m *messageTimer) sample() (out timings) {
+func (m *messageTimer) sample() (out messageTimes) {
 	t := m.f.T
 	for end := time.Now().Add(standbySampleTime); time.Now().Before(end); {
 		for i, name := range m.queues {
@@ -137,13 +137,13 @@ func medians(times [standbyQueues][]time.Duration) (all, slowest time.Duration) 
 	return percentile(slices.Concat(times[:]...), 50), slowest
 }
 
-func (s timings) String() string {
+func (s messageTimes) String() string {
 	publish, _ := medians(s.publish)
 	delivery, _ := medians(s.delivery)
 	return fmt.Sprintf("median publish %v, median delivery %v", publish, delivery)
 }
 
-func (s timings) comparedTo(near timings) string {
+func (s messageTimes) comparedTo(near messageTimes) string {
 	ratios := func(got, usual [standbyQueues][]time.Duration) string {
 		all, slowest := medians(got)
 		usualAll, usualSlowest := medians(usual)
