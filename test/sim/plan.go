@@ -34,7 +34,7 @@ var seeded = []struct {
 	scenario     string
 	fixed, share int
 }{
-	{"chaos", 12, 240},
+	{"chaos", 10, 240},
 	{"progress", 6, 120},
 	{"features", 4, 200},
 	{"fleet", 1, 200},

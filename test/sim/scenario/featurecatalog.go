@@ -11,7 +11,6 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
-	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/test/sim/internal/check"
 )
 
@@ -24,7 +23,7 @@ func useCatalog(s *usage) func() {
 	call := func(name string, do func(context.Context) error) error {
 		began, err := time.Now(), attempt(5*sec, do)
 		s.detail("admin", "%s: %v", name, err)
-		s.noteCommand(name, err, code.InvalidArgument)
+		s.noteCommand(name, err)
 		if err == nil && time.Since(began) > answeredAtOnce {
 			return errors.New("an earlier try may still take effect")
 		}
@@ -33,7 +32,11 @@ func useCatalog(s *usage) func() {
 	s.every(2*sec, func(n int) {
 		value := fmt.Sprint(n)
 		noteAnswer(&label, value, call("change of labels", func(ctx context.Context) error {
-			return errorOf(s.client.SetLabels(ctx, s.name, map[string]string{"n": value, "team": "a"}, 0))
+			q, err := s.client.DescribeQueue(ctx, s.name)
+			if err != nil {
+				return err
+			}
+			return errorOf(s.client.SetLabels(ctx, s.name, map[string]string{"n": value, "team": "a"}, q.LabelsVersion))
 		}))
 	})
 	s.every(4*sec, func(n int) {
@@ -49,7 +52,8 @@ func useCatalog(s *usage) func() {
 		}
 	})
 	s.every(4*sec, func(n int) {
-		token := &tierqv1.Token{Tenant: "default", Name: fmt.Sprint("token", n), Roles: []string{"produce"}, Sqs: s.oneIn(2)}
+		token := &tierqv1.Token{Tenant: "default", Name: fmt.Sprint("token", n), Roles: []string{"produce"},
+			Sqs: s.oneIn(2)}
 		if s.oneIn(2) {
 			token.Roles, token.Grants = nil, []string{"consume:" + s.name}
 		}

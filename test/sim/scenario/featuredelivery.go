@@ -65,7 +65,10 @@ func useExtend(s *usage) func() {
 
 // follows says whether h was handed out after another delivery of its partition.
 func (h handed) follows(other handed) bool {
-	return h.epoch() > other.epoch() || h.epoch() == other.epoch() && rig.LeaseOf(h.Receipt) > rig.LeaseOf(other.Receipt)
+	if h.epoch() != other.epoch() {
+		return h.epoch() > other.epoch()
+	}
+	return rig.LeaseOf(h.Receipt) > rig.LeaseOf(other.Receipt)
 }
 
 // useRate checks that the acked deliveries of a group, or of each key, never exceed a rate of one a second. The tokens

@@ -127,7 +127,8 @@ func useMove(s *usage) func() {
 		}
 	}()
 	request := &tierqv1.StartMessageMoveRequest{Queue: s.name, Spec: &tierqv1.MessageMoveSpec{Group: group,
-		Query: &tierqv1.MessageQuery{}, ToQueue: target, TakeHeld: s.oneIn(3), RatePerSecond: pick[uint32](s.run, 0, 10)}}
+		Query: &tierqv1.MessageQuery{}, ToQueue: target, TakeHeld: s.oneIn(3),
+		RatePerSecond: pick[uint32](s.run, 0, 10)}}
 	s.every(4*sec, func(int) {
 		err := attempt(5*sec, func(ctx context.Context) error {
 			m, err := s.client.StartMessageMove(ctx, request)
@@ -143,7 +144,8 @@ func useMove(s *usage) func() {
 		stop()
 		s.finally("the source does not get empty", func(ctx context.Context) error {
 			if left := s.contents(s.client, s.name); len(left) > 0 {
-				return fmt.Errorf("%d messages are left: %v", len(left), errorOf(s.client.StartMessageMove(ctx, request)))
+				_, err := s.client.StartMessageMove(ctx, request)
+				return fmt.Errorf("%d messages are left: %v", len(left), err)
 			}
 			return nil
 		})
@@ -248,5 +250,6 @@ func (s *usage) act(ctx context.Context, request *tierqv1.ActOnMessagesRequest) 
 }
 
 func (s *usage) retryAll(ctx context.Context) error {
-	return errorOf(s.act(ctx, &tierqv1.ActOnMessagesRequest{Act: tierqv1.Act_ACT_RETRY, Query: &tierqv1.MessageQuery{}}))
+	all := &tierqv1.MessageQuery{}
+	return errorOf(s.act(ctx, &tierqv1.ActOnMessagesRequest{Act: tierqv1.Act_ACT_RETRY, Query: all}))
 }

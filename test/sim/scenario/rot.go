@@ -51,7 +51,8 @@ var damages = map[string]func(u *users){
 
 // anyDamage is the scenario "rot". A flipped bit has the most places to be in.
 func anyDamage(r *run) {
-	withDamage(r, pick(r, append(slices.Sorted(maps.Keys(damages)), "table", "table", "table", "log", "log", "record")...))
+	likelier := []string{"table", "table", "table", "log", "log", "record"}
+	withDamage(r, pick(r, append(likelier, slices.Sorted(maps.Keys(damages))...)...))
 }
 
 func withDamage(r *run, name string) {
@@ -146,7 +147,8 @@ func (f *fleet) remedyLog(h *host) func(error) bool {
 			return true
 		}
 		// In both cases the next start decides.
-		return strings.Contains(err.Error(), wal.ErrCorrupt.Error()) || strings.Contains(err.Error(), "no other full host")
+		return strings.Contains(err.Error(), wal.ErrCorrupt.Error()) ||
+			strings.Contains(err.Error(), "no other full host")
 	}
 }
 
