@@ -359,18 +359,16 @@ define fault.login
 endef
 
 SEEDS ?= 2000
-## SEEDS (2000) fresh seeds, half as many of progress, the users' model, and every fsync of each sweep; 3 CPU hours
+## SEEDS (2000) fresh seeds over all scenarios, with their coverage, and every fsync of each sweep; 2 CPU hours
 define fault.sim-soak
-	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds $(SEEDS) -cover
-	$(GO) run ./test/sim -scenario progress -seed $(SEED) -seeds $$(($(SEEDS) / 2))
+	$(GO) run ./test/sim -scenario soak -seed $(SEED) -seeds $(SEEDS) -cover
 	$(GO) run ./test/sim -scenario sweep -seed $(SEED) -seeds 2
-	$(GO) run ./test/sim -scenario model -seed $(SEED) -seeds 4
 endef
 
 ## test the simulation itself: it must find each planted fault, and repeat 50 seeds exactly
 define fault.sim-check
 	$(GO) run ./test/sim -plants -seed 400000 -seeds 200
-	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds 50 -repeat 3
+	$(GO) run ./test/sim -scenario soak -seed $(SEED) -seeds 50 -repeat 3
 endef
 
 ## all random tests and long fault runs with a fresh seed; hours. SEED=… repeats one
