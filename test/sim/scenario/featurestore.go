@@ -101,7 +101,9 @@ func useFilters(s *usage) func() {
 		})
 	}
 	ensure("other", "other")
+	sent := map[int]time.Time{}
 	s.every(600*ms, func(n int) {
+		sent[n] = time.Now()
 		kind := []client.Header{{Name: "kind", Value: []byte(kinds[n%3])}}
 		s.put(client.Message{Body: bodyOf(n), Key: bodyOf(n % 4), Headers: kind})
 	})
@@ -116,6 +118,12 @@ func useFilters(s *usage) func() {
 	}
 	return func() {
 		widened = true
+		for id, at := range sent { // A nearly full disk removes unmatched messages, until its host reports room.
+			removes := func(h *host) bool { return h.full && at.Before(h.lastFull().Add(progressWithin)) }
+			if kinds[id%3] == "unmatched" && slices.ContainsFunc(s.hosts, removes) {
+				delete(s.owed, id)
+			}
+		}
 		ensure(group, group, "unmatched")
 		s.finally("a recovery fails", func(ctx context.Context) error {
 			return errorOf(s.act(ctx, &tierqv1.ActOnMessagesRequest{Act: tierqv1.Act_ACT_RECOVER,
