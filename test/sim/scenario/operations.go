@@ -57,18 +57,22 @@ func (u *users) grow(ctx context.Context, q *queue, _ *host) error {
 	return err
 }
 
+// moveLeader checks that the host has led during the call. The leader of a cold partition is only the host that would
+// campaign first, and a shard with one voter sends no Raft messages, so neither has a leader that can be seen.
 func (u *users) moveLeader(ctx context.Context, q *queue, h *host) error {
-	return u.onShard(ctx, q, func(shard uint64) error {
-		known := len(u.leaders[shard]) // A shard with one voter sends no Raft messages, so its leader is not known.
-		err := u.client.MoveLeader(ctx, shard, h.id)
-		if err == nil && known > 0 {
-			time.Sleep(sec) // The new leader may not have sent its first message yet.
-			if since := u.leaders[shard][known-1:]; !slices.Contains(since, h.Name) {
-				u.fail("admin: the move of the leader of shard %d to %v is confirmed, and %v have led", shard, h, since)
-			}
-		}
+	p, err := u.anyPartition(ctx, q)
+	if err != nil {
 		return err
-	})
+	}
+	known := len(u.leaders[p.Shard])
+	if err := u.client.MoveLeader(ctx, p.Shard, h.id); err != nil || known == 0 || p.Cold {
+		return err
+	}
+	time.Sleep(sec) // The new leader may not have sent its first message yet.
+	if since := u.leaders[p.Shard][known-1:]; !slices.Contains(since, h.Name) {
+		u.fail("admin: the move of the leader of shard %d to %v is confirmed, and %v have led", p.Shard, h, since)
+	}
+	return nil
 }
 
 func (u *users) moveGroup(ctx context.Context, q *queue, h *host) error {
