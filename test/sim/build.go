@@ -39,7 +39,12 @@ func build(ctx context.Context, o options) (*program, error) {
 	p := &program{options: o, root: filepath.Dir(env.GOMOD), path: filepath.Join(o.dir, "scenario")}
 	// All hosts share this process, so none may tune or watch its memory. They still size themselves by their key.
 	embedded := overlay.Edit{File: "node/run.go", Old: "defer cfg.manageMemory(cools, opened.Load)()", New: "_ = cools"}
-	if err := files.Apply(p.root, []overlay.Edit{embedded}); err != nil {
+	// The send queues of 100 hosts do not fit into one machine, so a scenario may shorten them.
+	const settings = "host/internal/engine/settings.go"
+	if err := files.Apply(p.root, []overlay.Edit{embedded,
+		{File: settings, Old: `"SendQueueLength", 2048, 8192}`, New: `"SendQueueLength", 2048, sendQueueLength}`},
+		{File: settings, Old: "var softMu ", New: "var sendQueueLength uint64 = 8192\n\nvar softMu "},
+	}); err != nil {
 		return nil, err
 	}
 	if o.plants || o.plant != "" {

@@ -15,7 +15,7 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-//go:linkname sendQueueLength github.com/lni/dragonboat/v4/internal/transport.sendQueueLen
+//go:linkname sendQueueLength github.com/tierq/tierq/host/internal/engine.sendQueueLength
 var sendQueueLength uint64
 
 // idle leaves a queue alone until the users are quiet, so that the queue can go cold.
@@ -26,7 +26,7 @@ const idle consumer = "no consumer until the end"
 func hundredHosts(r *run) {
 	const hosts, queues = 100, 2000
 	r.world.WatchHeap()
-	sendQueueLength = 256 // With the engine's 2,048, the queues of all pairs of hosts would take 16 GB.
+	sendQueueLength = 256 // With 8,192 messages, the queues of all pairs of hosts would take 16 GB.
 	s := settings{shape: strings.Repeat("F", hosts)}
 	s.config.RepairAfter, s.config.MemoryBytes = 5*sec, 128<<20
 	s.config.Cold = node.ColdConfig{Above: 1, After: 5 * sec}
