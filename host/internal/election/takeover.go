@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -14,6 +15,7 @@ import (
 	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
 )
 
 // A leader behind links that lose packets should transfer its leadership, but a transfer takes several round trips on
@@ -43,17 +45,27 @@ func (t *LeaderTransfer) TakeFromBadLinks(ctx context.Context) {
 		}
 		begun := 0
 		for run := range t.engine.Replicas() {
-			leader, term := t.engine.OwnLeader(run.Shard)
+			// The witness names the leader, because this replica may have stopped hearing that leader.
+			witness, wins := t.winsWitness(run)
+			leader := queue.ReplicaID(witness.Leader)
+			known, term := t.engine.OwnLeader(run.Shard)
 			leaderHost, _ := t.roster.HostOf(run.Shard, leader)
 			began, bad := since[leaderHost]
-			if !bad || now.Sub(began) < takeoverAfter || now.Sub(tried[run.Shard]) < takeoverEvery ||
-				!t.winsWitness(run) {
+			if !wins || witness.Term != term || !bad || now.Sub(began) < takeoverAfter ||
+				now.Sub(tried[run.Shard]) < takeoverEvery {
 				continue
 			}
 			t.Log.Info("the leader's links are bad: this replica campaigns", event.Is("leader-evicted"),
 				zap.Uint64("shard", run.Shard), zap.Uint64("of", leaderHost))
 			tried[run.Shard] = now
 			t.engine.OnUse(run)
+			if known == 0 {
+				// A replica that asks for pre-votes ignores a TimeoutNow, and the witness ignores those requests while
+				// it hears the leader. A heartbeat of that leader, which commits nothing, makes it a follower again.
+				t.engine.Inject(raftpb.Message{
+					Type: raftpb.Heartbeat, ShardID: run.Shard, To: uint64(run.ID), From: witness.Leader, Term: term,
+				})
+			}
 			campaign(t.engine, candidate{shard: run.Shard, run: run, oldLeader: leader}, term)
 			if begun++; begun%electionsAtOnce == 0 {
 				task.Pause(ctx, firstAttempt)
@@ -81,21 +93,21 @@ func (t *LeaderTransfer) badHosts(was map[uint64]time.Time, now time.Time) (sinc
 	return since
 }
 
-// winsWitness reports whether this host's replica may lead, and would get the vote of a healthy witness.
-func (t *LeaderTransfer) winsWitness(run *engine.Replica) bool {
+// winsWitness reports whether this host's replica may lead, and would get the vote of a healthy witness. It returns
+// that witness's report.
+func (t *LeaderTransfer) winsWitness(run *engine.Replica) (witness peer.ShardReport, wins bool) {
 	p, _ := t.roster.Placement(run.Shard)
 	own, _ := p.Replica(run.ID)
-	if !fleetview.IsFullVoter(own) || !t.standings.Stays(run.Shard, run.ID) || t.standings.Withholds(run.Shard, run.ID) {
-		return false
+	i := slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool {
+		return r.Birth == catalog.BirthWitness && r.Votes()
+	})
+	if i < 0 || !fleetview.IsFullVoter(own) || !t.standings.Stays(run.Shard, run.ID) ||
+		t.standings.Withholds(run.Shard, run.ID) {
+		return witness, false
 	}
 	var log peer.ShardReport
 	log.LastIndex, log.LastTerm = run.LastEntry()
-	return slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
-		if r.Birth != catalog.BirthWitness || !r.Votes() {
-			return false
-		}
-		c := t.roster.Condition(r.HostID)
-		report, ok := t.peers.Reported(r.HostID, run.Shard)
-		return ok && c.Reachable() && !c.Sick() && fleetview.CompareLogs(log, report) >= 0
-	})
+	c := t.roster.Condition(p.Replicas[i].HostID)
+	witness, ok := t.peers.Reported(p.Replicas[i].HostID, run.Shard)
+	return witness, ok && c.Reachable() && !c.Sick() && fleetview.CompareLogs(log, witness) >= 0
 }

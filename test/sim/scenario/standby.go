@@ -101,8 +101,14 @@ var standbyStories = map[string]func(*run){
 		leader := u.leaderOf(q)
 		follower := u.others(leader)[0]
 		lossy, cut := memnet.Link{From: leader.IP, To: u.hosts[2].IP}, memnet.Link{From: leader.IP, To: follower.IP}
-		u.world.Net.SetLoss(lossy, 0.15)
-		time.Sleep(2 * sec)
+		u.world.Net.SetLoss(lossy, 0.3)
+		u.within(recoveryTime, "health: a lossy link is not found", func(ctx context.Context) error {
+			st, err := u.client.FleetStatus(ctx)
+			if err == nil && len(st.Hosts[leader.id-1].RaftSlowWith) == 0 {
+				return errors.New(leader.Name)
+			}
+			return err
+		})
 		u.world.Net.Cut(cut)
 		time.Sleep(progressWithin)
 		if u.leaderOf(q) != follower {
