@@ -32,7 +32,8 @@ func (s *State) setStandby(c *SetStandby, r *Result) (bool, *refusal) {
 	case !c.Standby:
 		delete(s.d.standbys, h.ID)
 	case h.Role != HostFull:
-		return false, refuse(code.InvalidArgument, "host %d is a witness, which stores no messages: name a full host", h.ID)
+		return false, refuse(code.InvalidArgument,
+			"host %d is a witness, which stores no messages: name a full host", h.ID)
 	case !s.d.hasRegularHost(h.ID):
 		return false, refuse(code.InvalidArgument, "host %d is the last active full host that is not a standby: add "+
 			"a host, or remove the mark of another standby first", h.ID)

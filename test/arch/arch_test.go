@@ -132,7 +132,7 @@ var rules = map[string]rule{
 	), dragonboat: true},
 	"host/internal/election": {ours: inHost(
 		"engine env fleetview health moves quarantine task tracker",
-		"host/catalog", "host/peer", "queue", "queue/code",
+		"host/catalog", "host/event", "host/peer", "queue", "queue/code",
 	), dragonboat: true},
 	"host/internal/quiesce": {ours: inHost(
 		"election engine env fleetview health quarantine task tcpinfo tracker",
@@ -143,7 +143,7 @@ var rules = map[string]rule{
 		"host/catalog", "host/peer", "queue", "queue/code", "queue/store",
 	), dragonboat: true},
 	"host/internal/transport": {ours: inHost(
-		"coldstart datadir election engine env fleetview logpin quarantine quiesce storage task tracker",
+		"coldstart datadir election engine env fleetview logpin quarantine quiesce storage task tcpinfo tracker",
 		"host/catalog", "host/event", "host/peer", "host/raftnet", "queue", "queue/certs",
 	), dragonboat: true},
 	"host/internal/lifecycle": {ours: inHost(

@@ -52,7 +52,8 @@ func drillStandbyBehind(d *drilling) {
 		return nil
 	})
 	require.GreaterOrEqual(d.t, near.Series("tierq_standby_lag_entries"), float64(later))
-	require.Regexp(d.t, `would cost the writes of the last \d+s; log entries that this standby lacks: \d\d`, d.do("look"))
+	require.Regexp(d.t, `would cost the writes of the last \d+s; log entries that this standby lacks: \d\d`,
+		d.do("look"))
 	d.do("start")
 	d.do("over")
 	d.awaitMetric(near, fmt.Sprintf("tierq_standby_lag_entries{standby=\"%d\"} 0", standby.ID))

@@ -18,7 +18,8 @@ func withStandby(t *testing.T, standby uint64) *catalog.View {
 	apply := func(c catalog.Command) { r := s.Apply(1, c); require.NoError(t, r.Err()) }
 	register := func(id uint64) {
 		address := fmt.Sprint("h", id, ":1")
-		apply(&catalog.RegisterHost{Host: catalog.Host{ID: id, Role: catalog.HostFull, RaftAddr: address, PeerAddr: address}})
+		h := catalog.Host{ID: id, Role: catalog.HostFull, RaftAddr: address, PeerAddr: address}
+		apply(&catalog.RegisterHost{Host: h})
 	}
 	apply(&catalog.InitFleet{
 		FleetID: catalog.FleetID{1}, Members: []catalog.Replica{{ID: 1, HostID: 1, Birth: catalog.BirthInitial}},
