@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/fleet"
 )
@@ -220,6 +221,9 @@ func (c *Config) problems() []error {
 	if len(c.Hosts) == 0 {
 		bad("hosts: list every host of the fleet with id, role, raft, peer and api")
 	}
+	if len(c.Hosts) > catalog.MaxHosts {
+		bad("hosts: %d hosts: a fleet has at most %d, so use several fleets", len(c.Hosts), catalog.MaxHosts)
+	}
 	seen, used := map[uint64]bool{}, map[string]uint64{}
 	full := 0
 	for i, h := range c.Hosts {
@@ -274,6 +278,9 @@ func (h *HostConfig) problems() []string {
 	}
 	addr("raft", h.Raft)
 	addr("peer", h.Peer)
+	if len(h.Domain) > catalog.MaxDomainBytes {
+		out = append(out, fmt.Sprintf("domain: %d bytes: use at most %d", len(h.Domain), catalog.MaxDomainBytes))
+	}
 	switch h.Role {
 	case RoleFull:
 		if h.API != NoAddress {

@@ -25,7 +25,7 @@ const expiryNotice = 14 * 24 * time.Hour
 // valueWarnings are the rules that need no other file.
 func (c *Config) valueWarnings() []string {
 	return slices.Concat(c.addressWarnings(), c.loopbackWarnings(), c.securityWarnings(), c.Auth.ruleWarnings(),
-		c.memoryWarnings())
+		c.memoryWarnings(), c.placementWarnings())
 }
 
 func (c *Config) securityWarnings() (warnings []string) {
