@@ -11,10 +11,15 @@ import (
 type fault struct {
 	problem problem
 	a, b    uint64
+	// many, unless nil, has all links that the fault stands for. a and b are then the first of them.
+	many *manyLinks
 }
 
 // between says whether the fault hinders the replication between two hosts.
 func (f fault) between(x, y uint64) bool {
+	if f.many != nil {
+		return f.many.has(x, y)
+	}
 	if f.b == 0 {
 		return x != y && (f.a == x || f.a == y)
 	}
@@ -32,19 +37,21 @@ func faultsOf(hosts []*tierqv1.Host, cuts Cuts) (all faults) {
 	ofHosts := func(p problem, has func(*tierqv1.Host) bool) {
 		for _, h := range running {
 			if has(h) {
-				all = append(all, fault{p, h.Id, 0})
+				all = append(all, fault{problem: p, a: h.Id})
 			}
 		}
 	}
 	ofLinks := func(p, ofHost problem, has func(a, b *tierqv1.Host) bool) {
-		blamed := func(h *tierqv1.Host) bool { return slices.Contains(all, fault{ofHost, h.Id, 0}) }
+		blamed := func(h *tierqv1.Host) bool { return slices.Contains(all, fault{problem: ofHost, a: h.Id}) }
+		var links faults
 		for _, a := range running {
 			for _, b := range running {
 				if a.Id < b.Id && has(a, b) && !blamed(a) && !blamed(b) {
-					all = append(all, fault{p, a.Id, b.Id})
+					links = append(links, fault{problem: p, a: a.Id, b: b.Id})
 				}
 			}
 		}
+		all = append(all, mergeLinks(links)...)
 	}
 	cut := func(a, b *tierqv1.Host) bool { return cuts[[2]uint64{a.Id, b.Id}] }
 	ofHosts(hostCutOff, func(h *tierqv1.Host) bool {
@@ -79,7 +86,14 @@ func (all faults) cutAmong(p *tierqv1.Partition) cause {
 			return r.Host == host && r.Role != "non-voting"
 		})
 	}
-	return all.first(func(f fault) bool { return f.cuts() && votes(f.a) && (f.b == 0 || votes(f.b)) })
+	return all.first(func(f fault) bool {
+		if f.many == nil {
+			return f.cuts() && votes(f.a) && (f.b == 0 || votes(f.b))
+		}
+		return f.cuts() && slices.ContainsFunc(p.Replicas, func(r *tierqv1.Replica) bool {
+			return votes(r.Host) && slices.ContainsFunc(f.many.others[r.Host], votes)
+		})
+	})
 }
 
 // behindLeader returns the fault that keeps a full replica of a partition behind its leader.

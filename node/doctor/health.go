@@ -23,7 +23,7 @@ func (e *Examination) health(h *tierqv1.Host) {
 				"its memory and its log", h.Id, delayOf(h))
 		}
 	case hasSlowDisk(h):
-		if f := e.find(diskSlow, s.because(cause{fault: fault{diskSlow, h.Id, 0}})); f != nil {
+		if f := e.find(diskSlow, s.because(cause{fault: fault{problem: diskSlow, a: h.Id}})); f != nil {
 			f.say("the disk of host %d takes %v for a write, much longer than those of the other hosts: look for "+
 				"other writers, a throttled volume or a failing device", h.Id, delayOf(h))
 		}

@@ -15,7 +15,9 @@ func (e *Examination) links(hosts []*tierqv1.Host) {
 			continue
 		}
 		s := ofHost(fault.a)
-		if fault.b != 0 {
+		if fault.many != nil {
+			s = subject{name: fmt.Sprintf("%d pairs of hosts", fault.many.count)}
+		} else if fault.b != 0 {
 			s = subject{name: fmt.Sprintf("hosts %d and %d", fault.a, fault.b)}
 		}
 		if f := e.find(fault.problem, s.because(cause{fault: fault})); f != nil {
@@ -28,6 +30,12 @@ func (e *Examination) links(hosts []*tierqv1.Host) {
 }
 
 func (e *Examination) linkText(f fault, hosts []*tierqv1.Host) string {
+	if f.many != nil && f.cuts() {
+		return f.many.describe() + " are cut: check the routes and the firewalls between them"
+	}
+	if f.many != nil {
+		return f.many.describe() + " are slow: look for a failing device or a saturated link between them"
+	}
 	switch f.problem {
 	case hostCutOff:
 		return fmt.Sprintf("host %d runs, but Raft links it with no other host: check its network and its firewall",

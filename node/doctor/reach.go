@@ -99,11 +99,21 @@ func (e *Examination) ports(hosts []*tierqv1.Host) {
 
 func (e *Examination) peerPort(h *tierqv1.Host) {
 	from := slices.Clone(h.PeerCutFrom)
+	var relayed []uint64
 	for _, r := range h.PeerRelays {
 		from = slices.DeleteFunc(from, func(id uint64) bool { return id == r.FromHost })
+		if relayed = append(relayed, r.FromHost); len(h.PeerRelays) > maxExamples {
+			continue
+		}
 		if f := e.find(peerPortRelayed, ofHost(h.Id).because(e.faults.cutBetween(h.Id, r.FromHost))); f != nil {
 			f.say("calls of host %d do not arrive at its peer port, and host %d relays them: check the route and "+
 				"the firewall", r.FromHost, r.ViaHost)
+		}
+	}
+	if len(relayed) > maxExamples {
+		if f := e.find(peerPortRelayed, ofHost(h.Id).because(e.faults.cutBetween(h.Id, relayed[0]))); f != nil {
+			f.say("calls of %s do not arrive at its peer port, and other hosts relay them: check the routes and "+
+				"the firewalls", HostNames(relayed))
 		}
 	}
 	if len(from) == 0 {
