@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -36,7 +37,7 @@ func (b *peerBackend) Identity() peer.Identity {
 func (b *peerBackend) Hosts() []uint64 { return b.h.roster.Others() }
 
 func (b *peerBackend) CatalogAfter(ctx context.Context, version uint64) (uint64, []byte) {
-	if err := b.h.roster.Await(ctx, version+1); err != nil {
+	if err := b.h.roster.Await(ctx, version+1); err != nil || b.h.catalog.Unverified() {
 		return version, nil
 	}
 	v := b.h.Catalog()
@@ -52,6 +53,9 @@ func (b *peerBackend) ReadCatalog(ctx context.Context) (uint64, []byte, error) {
 }
 
 func (b *peerBackend) read(ctx context.Context) (*catalog.View, error) {
+	if err := b.h.catalog.RefuseWithheld(); err != nil {
+		return nil, err
+	}
 	if !b.h.catalog.Holds() {
 		return nil, engine.NotReplica(catalog.ShardID)
 	}
@@ -59,7 +63,7 @@ func (b *peerBackend) read(ctx context.Context) (*catalog.View, error) {
 }
 
 func (b *peerBackend) AwaitNews(ctx context.Context, version uint64) *peerv1.WatchCatalogResponse {
-	if err := b.h.roster.Await(ctx, version+1); err != nil {
+	if err := b.h.roster.Await(ctx, version+1); err != nil || b.h.catalog.Unverified() {
 		return &peerv1.WatchCatalogResponse{Version: version}
 	}
 	return b.news(b.h.Catalog(), version)
@@ -73,8 +77,11 @@ func (b *peerBackend) ReadNews(ctx context.Context, version uint64) (*peerv1.Wat
 	return b.news(v, version), nil
 }
 
+// news sends the whole view after a change of the catalog's own replicas. A wrong replica may have been rebuilt while
+// the asking host was down, and that host's view may have come from it.
 func (b *peerBackend) news(v *catalog.View, known uint64) *peerv1.WatchCatalogResponse {
-	if commands, ok := v.CommandsSince(known); ok {
+	changed, _ := v.ChangedSince(known)
+	if commands, ok := v.CommandsSince(known); ok && !slices.Contains(changed, catalog.ShardID) {
 		return &peerv1.WatchCatalogResponse{Version: v.Version(), Commands: commands}
 	}
 	return &peerv1.WatchCatalogResponse{Version: v.Version(), View: b.encoded.of(v)}
@@ -132,17 +139,17 @@ func (b *peerBackend) Refused(err error) { b.h.status.Refuse(err) }
 // encodedView keeps the bytes of the view that was asked for last. Labels can make a view large, and every host without
 // a replica of the catalog asks for the same one.
 type encodedView struct {
-	mu      sync.Mutex
-	version uint64
-	bytes   []byte
+	mu    sync.Mutex
+	view  *catalog.View
+	bytes []byte
 }
 
 // of returns the bytes of v, which nobody may change.
 func (e *encodedView) of(v *catalog.View) []byte {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.bytes == nil || e.version != v.Version() {
-		e.version, e.bytes = v.Version(), catalog.EncodeView(v)
+	if e.view != v {
+		e.view, e.bytes = v, catalog.EncodeView(v)
 	}
 	return e.bytes
 }

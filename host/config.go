@@ -230,6 +230,13 @@ type Config struct {
 	OnPoisoned func(shard uint64, err error)
 	// OnCheckpoint gets a snapshot of a full replica exactly behind a checkpoint entry, and must close the snapshot.
 	OnCheckpoint func(shard uint64, replica queue.ReplicaID, index queue.Index, s *store.Snapshot)
+	// OnCatalogStarted is called when a full replica of the catalog starts, and OnCatalogCopied when that replica has
+	// received another replica's whole state. OnCatalogCheckpoint gets its state at each RaftHost.CheckpointCatalog.
+	OnCatalogStarted    func(replica queue.ReplicaID)
+	OnCatalogCopied     func()
+	OnCatalogCheckpoint func(index uint64, v *catalog.View)
+	// ManualHeal keeps this host's quarantined replicas as they are, until RaftHost.Rebuild or RaftHost.Release.
+	ManualHeal bool
 	// OnWithheld is called when a started replica must stop serving, or may serve again. A replica can be withheld from
 	// its start, so OnReplicaStarted must ask RaftHost.Withheld.
 	OnWithheld func(shard uint64, replica queue.ReplicaID, r queue.Reader, withheld bool)

@@ -4,6 +4,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/queue"
 )
@@ -49,6 +50,9 @@ func (e *systemEvents) ConnectionFailed(info raftio.ConnectionInfo) {
 func (e *systemEvents) SnapshotReceived(info raftio.SnapshotInfo) {
 	if run, ok := e.h.engine.Replica(info.ShardID); ok {
 		run.NoteReceived(info.Index)
+		if info.ShardID == catalog.ShardID && !run.Witness && e.h.cfg.OnCatalogCopied != nil {
+			e.h.cfg.OnCatalogCopied()
+		}
 	}
 	e.h.log.Info("snapshot received", event.Is("snapshot-received"), zap.Uint64("shard", info.ShardID), zap.Uint64("from", info.From), zap.Uint64("index", info.Index))
 }

@@ -80,6 +80,7 @@ func wire(h *RaftHost, peerPort net.Listener) {
 
 	h.engine.Clock, h.engine.OnUse = h.clock, h.quiescer.Use
 	h.engine.Catalog.OnPoison = func(err error) { h.failures.Poison(catalog.ShardID, err) }
+	h.engine.Catalog.OnCheckpoint = h.cfg.OnCatalogCheckpoint
 	h.standings.OwnDamaged = h.failures.Damaged
 	h.standings.AwaitsState = h.transport.Sender.AwaitsSnapshot
 	h.cold.waker.StartReplica, h.cold.waker.Revisit = h.reconciler.StartReplica, h.reconciler.Revisit
@@ -144,9 +145,10 @@ func wireFleet(h *RaftHost) {
 		Cold:  h.cold.summaries.ForRoster,
 		Stall: max(h.cfg.Silence, time.Duration(h.cfg.ElectionTicks)*h.cfg.RTT),
 	})
+	h.standings = &quarantine.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
 	h.catalog = fleetview.NewClient(h.roster, fleetview.ClientOptions{
 		Peers: h.peers, Replica: h.engine.CatalogReplica(), Applied: h.engine.CatalogApplied, Listed: h.cfg.listed(),
-		Timeout: h.cfg.ProposeTimeout, ReportInterval: h.cfg.ReportInterval,
+		Timeout: h.cfg.ProposeTimeout, ReportInterval: h.cfg.ReportInterval, Standings: h.standings,
 	})
 	h.joiner = &bootstrap.Joiner{
 		Listed: h.cfg.listed(), FirstMembers: h.cfg.catalogMembers(), DataDir: h.cfg.DataDir,
@@ -154,7 +156,6 @@ func wireFleet(h *RaftHost) {
 		Log: h.log, Identity: h.storage.Identity, Status: h.status, Roster: h.roster, Catalog: h.catalog,
 		Peers: h.peers, Wall: h.clock.AwaitCompared, Reconcile: h.env.Reconcile,
 	}
-	h.standings = &quarantine.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
 }
 
 // wireMessages makes the parts that Raft's messages pass.
@@ -218,7 +219,7 @@ func wireReplicas(h *RaftHost, pins *logpin.Table, wakeCatchUp task.Signal) {
 			OnReplicaStarted: cfg.OnReplicaStarted, OnApplied: cfg.OnApplied, OnInstalled: cfg.OnInstalled,
 			OnLastEntry: cfg.OnLastEntry, OnCheckpoint: cfg.OnCheckpoint, OnWithheld: cfg.OnWithheld,
 			OnRepair: cfg.OnRepair, OnPoisoned: cfg.OnPoisoned, OnCooled: cfg.OnCooled,
-			OnReplicaStopped: cfg.OnReplicaStopped,
+			OnReplicaStopped: cfg.OnReplicaStopped, OnCatalogStarted: cfg.OnCatalogStarted, ManualHeal: cfg.ManualHeal,
 		},
 	})
 	h.catchUp = catchup.New(h.env, catchup.Options{

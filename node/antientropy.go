@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
 	"github.com/tierq/tierq/queue"
@@ -36,17 +37,19 @@ func (n *Node) openAudit() {
 		return
 	}
 	c, news := n.cfg.AntiEntropy, newAuditNews(n)
-	n.audit = swarm.NewAuditor(swarm.AuditOptions{
+	opts := swarm.AuditOptions{
 		Host: auditHost{n}, Cold: coldAuditHost{n.raft}, Schema: queueSchema, Self: n.id, Version: n.cfg.Version,
 		Dir:      filepath.Join(n.cfg.Data, checksDir),
 		Interval: c.Interval, ScrubInterval: c.ScrubInterval, SnapshotHold: c.SnapshotHold,
-		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub,
+		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub, ManualHeal: c.ManualHeal,
 		OnError: func(err error) { n.log.Warn("a record of the checks of replicas is missing", zap.Error(err)) },
-	})
+	}
+	n.audit = swarm.NewAuditor(opts)
+	n.openCatalogAudit(opts)
 	n.registry.MustRegister(news.rounds, news.scrubs)
 	n.probes.collector.Add("checks", auditCollector{n.audit})
 	n.probes.collector.Add("catch_ups", prometheus.CollectorFunc(n.collectCatchUps))
-	n.raft.Peers().Handle(peerv1connect.NewAuditServiceHandler(auditService{n.audit},
+	n.raft.Peers().Handle(peerv1connect.NewAuditServiceHandler(auditService{n.audit, n.catalogAudit},
 		connect.WithReadMaxBytes(swarm.MaxCallBytes)))
 	n.audit.Start()
 }
@@ -63,7 +66,10 @@ func (n *Node) beginCheck(shard uint64) (swarm.Report, error) {
 	if err := n.raft.Cold().Wake(ctx, shard); err != nil {
 		return swarm.Report{}, err
 	}
-	h := auditHost{n}
+	if shard == catalog.ShardID && !n.raft.Catalog().Reached(catalog.LevelCompare) {
+		return swarm.Report{}, errNotUpgraded()
+	}
+	audit, h := n.auditOf(shard)
 	able := slices.DeleteFunc(h.Members(shard), func(m swarm.Member) bool { return m.Absent != "" })
 	_, leader, _, known := n.raft.Leader(shard)
 	if !known || !n.Alive(leader) {
@@ -79,16 +85,25 @@ func (n *Node) beginCheck(shard uint64) (swarm.Report, error) {
 	if _, runs := h.Replica(shard); !runs {
 		return swarm.Report{}, code.New(code.Unavailable, "the replica does not run yet: repeat after a pause")
 	}
-	return n.audit.Check(shard), nil
+	return audit.Check(shard), nil
+}
+
+func errNotUpgraded() error {
+	return code.New(code.LimitReached, "not every host has reported a version that compares the catalog: "+
+		"start all hosts or finish the upgrade, and repeat the call")
 }
 
 // auditService implements the peer API's AuditService.
-type auditService struct{ audit *swarm.Auditor }
+type auditService struct{ queues, catalog *swarm.Auditor }
 
 func (s auditService) Audit(
 	ctx context.Context, req *connect.Request[peerv1.AuditRequest],
 ) (*connect.Response[peerv1.AuditResponse], error) {
-	out, err := s.audit.Serve(ctx, req.Msg.Request)
+	audit := s.queues
+	if req.Msg.Catalog {
+		audit = s.catalog
+	}
+	out, err := audit.Serve(ctx, req.Msg.Request)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}

@@ -18,6 +18,8 @@ type AntiEntropy struct {
 	ReadBytesPerSecond int64 `yaml:"read_bytes_per_second"`
 	// SnapshotHold is how long a comparison may keep files from being deleted. Defaults to 10m.
 	SnapshotHold time.Duration `yaml:"snapshot_hold,omitempty"`
+	// ManualHeal keeps this host's quarantined replicas, of queues and of the catalog, until an operator rebuilds them.
+	ManualHeal bool `yaml:"manual_heal,omitempty"`
 }
 
 const (

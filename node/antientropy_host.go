@@ -149,9 +149,13 @@ func (h auditHost) Propose(ctx context.Context, shard, checkpoint uint64) (uint6
 }
 
 func (h auditHost) Call(ctx context.Context, host uint64, request []byte) ([]byte, error) {
+	return h.call(ctx, host, &peerv1.AuditRequest{Request: request})
+}
+
+func (h auditHost) call(ctx context.Context, host uint64, request *peerv1.AuditRequest) ([]byte, error) {
 	httpClient, base := h.n.raft.Peers().Client(host)
 	client := peerv1connect.NewAuditServiceClient(httpClient, base, connect.WithReadMaxBytes(swarm.MaxCallBytes))
-	resp, err := client.Audit(ctx, connect.NewRequest(&peerv1.AuditRequest{Request: request}))
+	resp, err := client.Audit(ctx, connect.NewRequest(request))
 	switch {
 	case err == nil:
 		return resp.Msg.Response, nil

@@ -181,6 +181,34 @@ func TestAlteredPairIsFoundIsolatedAndHealed(t *testing.T) {
 	}
 }
 
+// Only the host of the wrong replica has the key, and another host runs the rounds.
+func TestManualHealLeavesAWrongReplicaToTheOperator(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		f := openPairFleet(t, layoutOf{full: 3})
+		f.load.end()
+		at := int(f.follower().id - 1)
+		f.stop(at)
+		f.configs[at].AntiEntropy.ManualHeal = true
+		f.start(at)
+		f.awaitHealthy()
+		wrong := f.nodes[at]
+		old := f.replicaID(wrong)
+		f.alter(wrong, 1, garblePair)
+		for range 2 {
+			r := f.compare()
+			require.Equal(t, swarm.VerdictDivergent, r.Verdict)
+			require.False(t, slices.ContainsFunc(r.Replicas, func(row swarm.ReplicaReport) bool { return row.Heal }))
+			time.Sleep(2 * time.Second) // On the fake clock, a heal would have ended.
+			require.True(t, wrong.raft.Standing(f.shard, old).Quarantined)
+			require.Empty(t, wrong.raft.Planned())
+			require.Zero(t, wrong.raft.CatchUpStats().Healed)
+		}
+		f.eventually("the rebuild is accepted", func() bool { return wrong.RebuildReplica(f.ctx, f.shard, wrong.id) == nil })
+		f.awaitSuccessor(wrong, old)
+		f.requireEqual()
+	})
+}
+
 func TestSoundReplicasThatDifferWaitForTheOperator(t *testing.T) {
 	fleettest.Run(t, testSoundReplicasThatDifferWaitForTheOperator)
 }

@@ -37,7 +37,8 @@ func (c checks) Begin(shard uint64) (*tierqv1.BeginCheckResponse, error) {
 
 func (c checks) Await(ctx context.Context, shard, host, round uint64) (*tierqv1.CheckRound, error) {
 	if host == c.n.id {
-		if report, ok := c.n.audit.Await(ctx, shard, round); ok {
+		audit, _ := c.n.auditOf(shard)
+		if report, ok := audit.Await(ctx, shard, round); ok {
 			return protoRound(report), nil
 		}
 		return nil, nil
@@ -63,7 +64,8 @@ func (c checks) status(shard uint64, catchUps []*tierqv1.CatchUp, withHistory bo
 			}
 		}
 		if r.Host == c.n.id && withHistory {
-			history, _ := c.n.audit.History(shard)
+			audit, _ := c.n.auditOf(shard)
+			history, _ := audit.History(shard)
 			out.Last, row.Overdue = protoRound(history.Last), history.Overdue
 			row.ComparedUnixMs, row.ScrubbedUnixMs = unixMsOrZero(history.Compared), unixMsOrZero(history.Scrubbed)
 			if history.Flawed && row.Standing == "ok" {
@@ -94,7 +96,8 @@ func (c checks) standing(shard uint64, r partition.Replica) *tierqv1.ReplicaStan
 }
 
 func (c checks) Diff(ctx context.Context, shard uint64) (*tierqv1.ShardDiffResponse, error) {
-	evidence, _, err := c.n.audit.Evidence(ctx, shard)
+	audit, _ := c.n.auditOf(shard)
+	evidence, _, err := audit.Evidence(ctx, shard)
 	if err != nil {
 		return nil, code.New(code.Unavailable, "the evidence cannot be read (%v): repeat, or see that host's log", err)
 	}
@@ -115,6 +118,9 @@ func (c checks) Diff(ctx context.Context, shard uint64) (*tierqv1.ShardDiffRespo
 func (c checks) Release(shard, host uint64) error {
 	switch {
 	case !slices.ContainsFunc(c.n.member.FullReplicas(shard), func(r partition.Replica) bool { return r.Host == host }):
+		if shard == catalog.ShardID {
+			return code.New(code.InvalidArgument, "host: %d has no full replica of the catalog", host)
+		}
 		q, name := fleet.PartitionName(c.n.member.View(), shard)
 		return code.New(code.InvalidArgument, "host: %d has no full replica of the partition, see %s",
 			host, advice.In(q.Tenant, "tierq shard digest %s", name))

@@ -102,6 +102,7 @@ func (n *Node) Fleet() api.Fleet {
 	for _, h := range v.Hosts() {
 		f.Hosts = append(f.Hosts, n.member.HostInfo(h))
 	}
+	n.addCatalogStandings(f.Hosts)
 	for _, l := range n.raft.CutLinks() {
 		cut := api.CutLink{From: l.From, To: l.To, Raft: l.Port == host.RaftPort}
 		if !cut.Raft {

@@ -84,11 +84,13 @@ type Node struct {
 	acts      *auditlog.Recorder // nil on a witness host
 	quotas    *fleet.Quotas
 	audit     *swarm.Auditor // nil on a witness host
-	fetch     *exchange
-	beat      *coalesce.Beat
-	pace      *partition.Pace
-	monitor   *monitor.Monitor
-	coldNews  monitor.News
+	// catalogAudit compares the catalog. Like audit, it is nil on a witness host.
+	catalogAudit *swarm.Auditor
+	fetch        *exchange
+	beat         *coalesce.Beat
+	pace         *partition.Pace
+	monitor      *monitor.Monitor
+	coldNews     monitor.News
 
 	deletions *sqs.Deletions // nil unless sqs.wait_after_delete is set
 
@@ -243,6 +245,8 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnCooled:         n.onCooled,
 		OnColdReport:     n.onColdReport,
 	}
+	c.OnCatalogStarted, c.OnCatalogCopied = n.onCatalogStarted, n.onCatalogCopied
+	c.OnCatalogCheckpoint, c.ManualHeal = n.onCatalogCheckpoint, n.cfg.AntiEntropy.ManualHeal
 	c.Memory = hostMemory(n.plan, n.cfg.memory.gauge)
 	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
 	c.Single, c.NoSleep, c.RepairAfter = n.cfg.Single, n.cfg.NoSleep, n.cfg.RepairAfter
@@ -433,6 +437,7 @@ func (n *Node) close() error {
 	n.fetch.source.Close()
 	if n.audit != nil {
 		n.audit.Close()
+		n.catalogAudit.Close()
 	}
 	if n.growing != nil {
 		n.growing()

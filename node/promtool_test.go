@@ -275,6 +275,8 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQQuorumSoft", series: `tierq_quorum_state`, bad: 1},
 		{alert: "TierQQuarantined", series: `tierq_quorum_state`, bad: 4},
 		{alert: "TierQQuarantined", series: `tierq_replica_quarantined`, bad: 1, absent: true},
+		{alert: "TierQCatalogDiffers", series: `tierq_catalog_quarantined`, bad: 1},
+		{alert: "TierQCatalogDiffers", series: `tierq_catalog_undecided`, bad: 1},
 		{alert: "TierQUndecided", series: `tierq_divergent_undecided`, bad: 1, absent: true},
 		// One finding, which was healed before any scrape saw a gauge.
 		{alert: "TierQReplicasDiffered", series: `tierq_check_rounds_total.*"divergent"`, bad: 1},

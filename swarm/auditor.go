@@ -29,6 +29,10 @@ type AuditOptions struct {
 	SnapshotHold time.Duration
 	// ReadBytesPerSecond bounds all reads of the Auditor together. Defaults to 32 MiB.
 	ReadBytesPerSecond int64
+	// InMemory says that a state can change without an entry. It is then compared in each Interval, at a new checkpoint.
+	InMemory bool
+	// ManualHeal keeps every round from granting a heal to a replica of this host.
+	ManualHeal bool
 
 	// The hooks must be set. OnRound hears of each round that this host has run; afterAlarm says that no round was
 	// equal since the last alarm. A comparison of cold replicas comes as Round 0. OnScrub hears how a scrub ended, and

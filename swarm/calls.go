@@ -141,7 +141,7 @@ func (a *Auditor) answer(ctx context.Context, q *request) (out response, err err
 }
 
 func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) response {
-	out := response{SizeBytes: own.SizeBytes, Past: pastOf(a.records.get(q.Shard), own)}
+	out := response{SizeBytes: own.SizeBytes, Past: a.pastOf(q.Shard, own)}
 	if own.Applied < q.Index {
 		out.Behind = q.Index - own.Applied
 		return out
@@ -167,13 +167,19 @@ func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) resp
 		// The stage may have waited for a repair, which makes the replica unproven. The verdict must know that, or it
 		// could choose a falsely repaired replica to serve.
 		if now, runs := a.host.Replica(q.Shard); runs && now.ID == own.ID {
-			out.Past = pastOf(a.records.get(q.Shard), now)
+			out.Past = a.pastOf(q.Shard, now)
 		}
 	case <-time.After(progressWait):
 	case <-ctx.Done():
 	}
 	out.ReadBytes = p.read.Load()
 	return out
+}
+
+func (a *Auditor) pastOf(shard uint64, own Replica) past {
+	p := pastOf(a.records.get(shard), own)
+	p.Manual = a.opts.ManualHeal
+	return p
 }
 
 func (a *Auditor) answerDiff(q *request) (out response, err error) {

@@ -106,7 +106,7 @@ func (r *round) checkpoint(ctx context.Context) (index uint64, err error) {
 		if !ok {
 			return 0, errNoReplica
 		}
-		if !r.onDemand && (own.Applied == last.Index || own.Unused && last.Round == 0) {
+		if !r.onDemand && !r.a.opts.InMemory && (own.Applied == last.Index || own.Unused && last.Round == 0) {
 			return own.Applied, nil
 		}
 		// Only a new id takes a snapshot. A failed proposal may yet commit, and a restored state brings its own id.

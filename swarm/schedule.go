@@ -65,7 +65,7 @@ func (a *Auditor) noteNeed(shard uint64, own Replica) (soon bool) {
 	r := a.records.get(shard)
 	soon = r.Wanted || r.Version != a.opts.Version || r.Recovery != own.Recovery || a.suspectLeft(r.Last) ||
 		r.Checkpoint != own.Checkpoint && own.Applied > r.Index // that checkpoint's round did not end here
-	if (soon || own.Applied > r.Index) && r.Needed.IsZero() {
+	if (soon || own.Applied > r.Index || a.opts.InMemory) && r.Needed.IsZero() {
 		a.records.change(shard, func(now *record) {
 			if now.Compared.Equal(r.Compared) { // no round has ended meanwhile
 				now.Needed = time.Now()

@@ -18,6 +18,8 @@ type past struct {
 	Flawed      bool      `json:"flawed,omitempty"`
 	Heal        heal      `json:"heal,omitzero"`
 	Healed      time.Time `json:"healed,omitzero"`
+	// Manual is AuditOptions.ManualHeal of the replica's host.
+	Manual bool `json:"manual,omitempty"`
 	// Index is that of the last round. If that round was undecided, Rivals are its sides.
 	Index   uint64   `json:"index,omitempty"`
 	Rivals  []uint64 `json:"rivals,omitempty"`
@@ -193,6 +195,12 @@ func (all seats) grantHeal(now time.Time, v Verdict) heal {
 	last := slices.MaxFunc(all, func(a, b *seat) int { return a.past.Heal.At.Compare(b.past.Heal.At) }).past.Heal
 	wrong := all.where((*seat).isWrong)
 	if v != VerdictDivergent || len(wrong) == len(all) {
+		return last
+	}
+	for _, s := range wrong.where(func(s *seat) bool { return s.past.Manual }) {
+		s.Reason += "; no automatic rebuild, because its host has anti_entropy.manual_heal"
+	}
+	if wrong = wrong.where(func(s *seat) bool { return !s.past.Manual }); len(wrong) == 0 {
 		return last
 	}
 	if now.Sub(last.At) >= healEvery {

@@ -38,6 +38,12 @@ groups:
         annotations:
           summary: "A replica of partition {{ $labels.partition }} of queue {{ $labels.queue }} differs from the others, and is isolated."
           runbook_url: docs/operate/runbook.md#rb-2
+      - alert: TierQCatalogDiffers
+        expr: count by (instance) (tierq_catalog_quarantined == 1 or tierq_catalog_undecided == 1) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The replica of the catalog on {{ $labels.instance }} differs from another replica."
+          runbook_url: docs/operate/runbook.md#rb-30
       - alert: TierQUndecided
         expr: count by (queue, partition) (tierq_divergent_undecided == 1) > 0
         labels: {severity: page}

@@ -17,7 +17,12 @@ type history struct {
 	bytes   int
 	tenants uint64   // the version of the latest change that has touched a tenant or an owner of queues
 	touched []uint64 // by the command that is being applied
+	// replaced is the version of a wrong view that View.Replacing has set aside; 0 if there is none. A reader with a
+	// version up to that one may have seen the wrong view.
+	replaced uint64
 }
+
+func (h *history) replaces(version uint64) bool { return h.replaced != 0 && version <= h.replaced }
 
 type change struct {
 	command []byte
@@ -42,6 +47,9 @@ func (h *history) add(version uint64, c Command) {
 
 // remembers says whether the view has all its changes after a version.
 func (v *View) remembers(version uint64) bool {
+	if v.d.history.replaces(version) {
+		return false
+	}
 	return version == v.d.version || version < v.d.version && v.d.history.changes.has(version+1)
 }
 

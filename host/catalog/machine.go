@@ -16,9 +16,12 @@ type Machine struct {
 	// OnPoison is called once, in the apply goroutine, when a committed entry cannot be decoded, before the apply waits
 	// for Release: the caller then stops the replica from another goroutine and calls Release. It must not block.
 	OnPoison func(error)
+	// OnCheckpoint is called with the state after each Checkpoint, in the apply goroutine: it must not block. May be nil.
+	OnCheckpoint func(index uint64, v *View)
 
-	mu      sync.Mutex // guards current, and apply against Seal
+	mu      sync.Mutex // guards current and applied, and apply against Seal
 	current *State
+	applied uint64
 	release chan struct{}
 }
 
@@ -26,19 +29,26 @@ type Machine struct {
 func (m *Machine) Create(shardID, replicaID uint64) statemachine.IStateMachine {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.current = NewState()
+	m.current, m.applied = NewState(), 0
 	m.release = make(chan struct{})
 	return &machine{owner: m, state: m.current, release: m.release}
 }
 
 // View returns the catalog as it was last applied on this host, nil before the replica was created.
 func (m *Machine) View() *View {
+	v, _ := m.Applied()
+	return v
+}
+
+// Applied is View with the index of the last applied entry. The index is 0 if the state is that of a snapshot, because
+// the engine does not tell a snapshot's index.
+func (m *Machine) Applied() (v *View, index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.current == nil {
-		return nil
+		return nil, 0
 	}
-	return m.current.Seal()
+	return m.current.Seal(), m.applied
 }
 
 // Release lets a poisoned apply return, after the replica was stopped. It may be called more than once.
@@ -75,7 +85,11 @@ func (m *machine) Update(entry statemachine.Entry) (statemachine.Result, error) 
 	before := m.state.d.version
 	r := m.state.Apply(entry.Index, c)
 	changed := m.state.d.version != before
+	m.owner.applied = entry.Index
 	m.owner.mu.Unlock()
+	if isCheckpoint(c) && !changed && m.owner.OnCheckpoint != nil {
+		m.owner.OnCheckpoint(entry.Index, m.owner.View())
+	}
 	if changed && m.owner.OnChange != nil {
 		m.owner.OnChange()
 	}
@@ -122,7 +136,7 @@ func (m *machine) RecoverFromSnapshot(r io.Reader, _ []statemachine.SnapshotFile
 		return err
 	}
 	m.owner.mu.Lock()
-	m.state.d = d
+	m.state.d, m.owner.applied = d, 0
 	m.state.view.Store(nil)
 	m.owner.mu.Unlock()
 	if m.owner.OnChange != nil {

@@ -372,6 +372,7 @@ type HostInfo struct {
 	Health        Health
 	// Standby says that the host leads and delivers only while no other replica can.
 	Standby bool
+	Catalog CatalogStanding
 }
 
 // CutLink says that nothing of one host arrives at a port of another one, although both are alive.

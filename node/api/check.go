@@ -47,7 +47,7 @@ type checkService struct{ *Server }
 func (s checkService) BeginCheck(ctx context.Context,
 	req *connect.Request[tierqv1.BeginCheckRequest]) (*connect.Response[tierqv1.BeginCheckResponse], error) {
 	m := req.Msg
-	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	shard, err := s.shardOf(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (s checkService) AwaitCheck(ctx context.Context,
 	case wait > maxWait:
 		return nil, code.New(code.InvalidArgument, "wait_ms: %d, use 0 to %d", m.GetWaitMs(), maxWait.Milliseconds())
 	}
-	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	shard, err := s.shardOf(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (s checkService) AwaitCheck(ctx context.Context,
 func (s checkService) CheckStatus(ctx context.Context,
 	req *connect.Request[tierqv1.CheckStatusRequest]) (*connect.Response[tierqv1.CheckStatusResponse], error) {
 	m := req.Msg
-	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	shard, err := s.shardOf(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (s checkService) ShardDiff(ctx context.Context,
 	if limit > maxDiffKeys {
 		return nil, code.New(code.InvalidArgument, "limit: %d, use 1 to %d", limit, maxDiffKeys)
 	}
-	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	shard, err := s.shardOf(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (s checkService) ReleaseReplica(ctx context.Context,
 	if m.GetHost() == 0 {
 		return nil, code.New(code.InvalidArgument, "host: missing, name the host of the quarantined replica")
 	}
-	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	shard, err := s.shardOf(ctx, m)
 	if err != nil {
 		return nil, err
 	}

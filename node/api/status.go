@@ -44,6 +44,7 @@ func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
 		})
 		f.addHealth(out.Hosts[len(out.Hosts)-1], h.Health)
+		h.Catalog.addTo(out.Hosts[len(out.Hosts)-1])
 	}
 	return out
 }

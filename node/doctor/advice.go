@@ -114,6 +114,9 @@ func (p Partition) RoundAdvice(round *tierqv1.CheckRound) string {
 	case verdictFlawed:
 		texts = append(texts, flawedAdvice)
 	case verdictNotCompared:
+		if len(round.Replicas) == 1 && p == Catalog {
+			return "the catalog has one replica, so there is nothing to compare"
+		}
 		if len(round.Replicas) == 1 {
 			return "the partition has one replica, so there is nothing to compare: " +
 				advice.In(p.Tenant, "tierq shard verify %s", p.Queue) + " reads its state"
@@ -133,6 +136,12 @@ func (p Partition) wrongAdvice(host uint64, reason string, heal bool) string {
 	if reason != "" {
 		what += " (" + reason + ")"
 	}
+	if p == Catalog {
+		what = codeMetadataQuarantined + ": " + strings.Replace(what, "replica", "catalog's replica", 1)
+	}
+	if heal && p == Catalog {
+		return fmt.Sprintf("%s, and the fleet rebuilds it: see %s and `tierq host list --moves`", what, p.Command("diff"))
+	}
 	if heal {
 		return fmt.Sprintf("%s, and the fleet heals it: see %s and %s", what, p.Command("diff"), p.Command("watch"))
 	}
@@ -141,6 +150,10 @@ func (p Partition) wrongAdvice(host uint64, reason string, heal bool) string {
 }
 
 func (p Partition) allWrongAdvice() string {
+	if p == Catalog {
+		return fmt.Sprintf("%s: all full replicas are quarantined, so the catalog cannot change: see %s, then run %s",
+			codeMetadataQuarantined, p.Command("diff"), p.Command("release", "--host HOST"))
+	}
 	return fmt.Sprintf("all full replicas are quarantined, so the partition is unavailable: see %s, then restore a "+
 		"backup or run %s", p.Command("diff"), p.Command("release", "--host HOST"))
 }

@@ -43,6 +43,8 @@ func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 		}
 	}
 	e.catalogLeader(fleet, st)
+	e.catalogReplicas(st.Hosts)
+	e.size(fleet, st)
 	e.apiAddresses(st.Hosts)
 }
 

@@ -19,6 +19,9 @@ const (
 	clockRefused
 	clocksTied
 	noCatalogLeader
+	catalogUndecided
+	catalogQuarantineWaits
+	catalogQuarantineHeals
 	allQuarantined
 	replicasFlawed
 	replicasUndecided
@@ -54,6 +57,7 @@ const (
 	hostUnreachable
 	apiUnspecified
 	configDoubtful
+	fleetTooLarge
 	certificateExpiring
 	diskRelievable
 	diskFilling
@@ -246,6 +250,34 @@ var problems = [problemCount]description{
 		many: "the replicas of {n} partitions disagree",
 		remedy: "The fleet cannot tell which side is wrong. Compare them with `tierq shard diff QUEUE/PARTITION`, " +
 			"and rebuild the wrong side; see RB-2 of the runbook.",
+	},
+	catalogUndecided: {
+		check: "catalog-standing", result: Fail,
+		one:  "the replicas of the catalog differ, and none is known to be wrong",
+		many: "the replicas of {n} catalogs differ, and none is known to be wrong",
+		remedy: "Read `tierq shard diff --catalog`, and decide which side is wrong. RB-30 of the runbook says how to " +
+			"rebuild that side.",
+	},
+	catalogQuarantineWaits: {
+		check: "catalog-standing", result: Fail,
+		one:  "the catalog's replica on host {it} is quarantined and waits for you",
+		many: "{n} quarantined replicas of the catalog wait for you",
+		remedy: "Read `tierq shard diff --catalog`, then run `tierq shard rebuild --catalog --host HOST`. See RB-30 " +
+			"of the runbook.",
+	},
+	catalogQuarantineHeals: {
+		check: "catalog-standing", result: Fail,
+		one:  "the catalog's replica on host {it} is quarantined and will be rebuilt",
+		many: "{n} replicas of the catalog are quarantined and will be rebuilt",
+		remedy: "The fleet rebuilds them by itself, and `tierq host list --moves` shows the progress. Check the " +
+			"host's disk and memory; see RB-30 of the runbook.",
+	},
+	fleetTooLarge: {
+		check: "size", result: Warn,
+		one:  "the fleet has more hosts than are supported",
+		many: "{n} fleets have more hosts than are supported",
+		remedy: "Move queues to a second fleet, or use fewer and larger hosts. `tierq host list` shows what each host " +
+			"holds.",
 	},
 	quarantineWaits: {
 		check: "standing", result: Fail, perReplica: true,

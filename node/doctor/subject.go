@@ -16,11 +16,19 @@ type Partition struct {
 	Number        uint32
 }
 
-// String returns QUEUE/NUMBER.
-func (p Partition) String() string { return fmt.Sprintf("%s/%d", p.Queue, p.Number) }
+// String returns QUEUE/NUMBER, or "catalog".
+func (p Partition) String() string {
+	if p == Catalog {
+		return "catalog"
+	}
+	return fmt.Sprintf("%s/%d", p.Queue, p.Number)
+}
 
 // Command returns a `tierq shard` command for the partition, in backquotes and ready to be typed.
 func (p Partition) Command(verb string, flags ...any) string {
+	if p == Catalog {
+		return "`" + strings.TrimSpace("tierq shard "+verb+" --catalog "+fmt.Sprintln(flags...)) + "`"
+	}
 	words := advice.Flags(strings.Fields(fmt.Sprintln(flags...)))
 	if len(words) == 0 {
 		return advice.In(p.Tenant, "tierq shard "+verb+" %s", p.String())

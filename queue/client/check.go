@@ -31,8 +31,13 @@ type checkStubs = tierqv1connect.CheckServiceClient
 // begins another round, five in all. progress may be nil; it gets the running round about once a second.
 func (c *Client) CheckShard(ctx context.Context, queue string, partition uint32,
 	progress func(*tierqv1.CheckRound)) (*tierqv1.CheckRound, error) {
+	return c.checkUntilDone(ctx, &tierqv1.BeginCheckRequest{Queue: queue, Partition: partition}, progress)
+}
+
+func (c *Client) checkUntilDone(ctx context.Context, of *tierqv1.BeginCheckRequest,
+	progress func(*tierqv1.CheckRound)) (*tierqv1.CheckRound, error) {
 	for range maxLostRounds {
-		if round, err := c.checkOnce(ctx, queue, partition, progress); round != nil || err != nil {
+		if round, err := c.checkOnce(ctx, of, progress); round != nil || err != nil {
 			return round, err
 		}
 	}
@@ -40,10 +45,9 @@ func (c *Client) CheckShard(ctx context.Context, queue string, partition uint32,
 }
 
 // checkOnce follows one round to its end, and returns nil if the round is lost.
-func (c *Client) checkOnce(ctx context.Context, queue string, partition uint32,
+func (c *Client) checkOnce(ctx context.Context, of *tierqv1.BeginCheckRequest,
 	progress func(*tierqv1.CheckRound)) (*tierqv1.CheckRound, error) {
-	begun, err := callCheck(ctx, c, read(route{}), checkStubs.BeginCheck,
-		&tierqv1.BeginCheckRequest{Queue: queue, Partition: partition})
+	begun, err := callCheck(ctx, c, read(route{}), checkStubs.BeginCheck, of)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +58,7 @@ func (c *Client) checkOnce(ctx context.Context, queue string, partition uint32,
 		}
 		res, err := callCheck(ctx, c, how{idempotent: true, wait: checkPoll}, checkStubs.AwaitCheck,
 			&tierqv1.AwaitCheckRequest{
-				Queue: queue, Partition: partition, Host: begun.Host, RoundId: round.Id,
+				Queue: of.Queue, Partition: of.Partition, Catalog: of.Catalog, Host: begun.Host, RoundId: round.Id,
 				WaitMs: uint32(checkPoll.Milliseconds()),
 			})
 		if err != nil {

@@ -26,6 +26,7 @@ var brokenFleets = []situation{
 	{name: "layouts and repairs", run: adviseOnLayoutsAndRepairs},
 	{name: "standbys", run: adviseOnStandbys},
 	{name: "replicas differ", run: adviseOnADispute},
+	{name: "catalog differs", run: adviseOnAWrongCatalog},
 	{name: "damaged replicas", run: adviseOnDamage},
 	{name: "no sound replica", run: adviseWithoutSoundReplica},
 	{name: "repaired block", run: adviseOnARepairedBlock},

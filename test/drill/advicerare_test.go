@@ -235,7 +235,7 @@ func adviseOnLostReads(a *advising) {
 		a.f.AwaitConverged("orders")
 		check.pass()
 	}
-	a.looks(check.failure(), "CheckShard: doctor")
+	a.looks(check.failure(), "checkUntilDone: doctor")
 	a.until("tierq shard check $Q", "")
 
 	second := a.f.Host(2)

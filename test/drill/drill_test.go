@@ -94,6 +94,8 @@ var drills = []drill{
 	{"RB-25", []string{"look", "token", "run", "over"}, drillBackupOverdue, long, ""},
 	{"RB-29", []string{"look", "cover", "start", "over"}, drillStandbyBehind, long, "behind"},
 	{"RB-29", []string{"confirm", "stop", "plan", "take", "new-fleet", "over"}, drillRegionLost, long, ""},
+	{"RB-30", []string{"look", "check", "rebuild", "over"}, drillCatalogOutvoted, forged, "outvoted"},
+	{"RB-30", []string{"look", "check", "rebuild", "over"}, drillCatalogUndecided, long, "undecided"},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are

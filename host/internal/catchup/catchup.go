@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/election"
@@ -190,7 +191,7 @@ func (m *Manager) stays(key datadir.ReplicaKey) bool {
 }
 
 func (m *Manager) needsHeal(key datadir.ReplicaKey) bool {
-	return m.verdicts.Get(key).Heal || m.failures.IsDamaged(key.Shard)
+	return (m.verdicts.Get(key).Heal || m.failures.IsDamaged(key.Shard)) && !m.isolation.AwaitsOperator(key)
 }
 
 // invitation returns the leader's request that a lagging replica of this host fetch the state, instead of getting a
@@ -309,11 +310,12 @@ func (m *Manager) reportOf(hostID uint64) (told peer.CatchUp, age time.Duration)
 	return m.peers.CatchUp(hostID)
 }
 
-// HealsInPlace reports whether a wrong or damaged replica's own host will heal it, so that no rebuild is needed.
+// HealsInPlace reports whether a wrong or damaged replica's own host will heal it, so that no rebuild is needed. A
+// replica of the catalog is always rebuilt.
 func (m *Manager) HealsInPlace(shard uint64, id queue.ReplicaID) bool {
 	hostID, _ := m.roster.HostOf(shard, id)
 	told, _ := m.reportOf(hostID)
-	return told.Able && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
+	return told.Able && shard != catalog.ShardID && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
 		return f.Shard == shard && f.Heal && f.Phase == peer.PhaseGivenUp
 	})
 }

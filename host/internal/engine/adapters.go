@@ -19,11 +19,16 @@ func (e *Engine) HostOf(shard uint64, id queue.ReplicaID) (uint64, bool) {
 	return e.registry.HostOf(shard, uint64(id))
 }
 
-// Applied returns the applied index of this host's full replica of a shard, and whether that replica runs.
+// Applied returns the applied index of this host's full replica of a shard, and whether that replica runs. For the
+// catalog it returns the end of the log.
 func (e *Engine) Applied(shard uint64) (index uint64, runs bool) {
 	run, err := e.FullReplica(shard)
 	if err != nil {
 		return 0, false
+	}
+	if shard == catalog.ShardID {
+		index, _ = run.LastEntry()
+		return index, true
 	}
 	return run.applied.Load(), true
 }

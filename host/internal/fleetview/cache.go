@@ -37,11 +37,13 @@ type CacheOptions struct {
 type Cache struct {
 	o       CacheOptions
 	changed *task.Broadcast
-	saved   uint64 // the version on disk; only Load and Client.Follow use it
+	saved   atomic.Uint64 // the version on disk; 0 if that view may be wrong
 
 	setMu sync.Mutex                   // orders the changes of view
 	view  atomic.Pointer[catalog.View] // never nil
 	told  atomic.Uint64                // the view's version, once OnChange has returned
+
+	corrections atomic.Uint64 // counts the views that correct has replaced
 }
 
 // NewCache returns a cache with an empty catalog.
@@ -92,12 +94,18 @@ func (c *Cache) Await(ctx context.Context, version uint64) error {
 }
 
 // Set takes a view if it is newer, and of this host's fleet.
-func (c *Cache) Set(v *catalog.View) {
+func (c *Cache) Set(v *catalog.View) { c.setUnlessCorrected(c.corrections.Load(), v) }
+
+// setUnlessCorrected is Set for a view that may build on what the cache had after a number of corrections.
+func (c *Cache) setUnlessCorrected(corrections uint64, v *catalog.View) {
 	c.setMu.Lock()
 	defer c.setMu.Unlock()
-	if v == nil || v.Version() <= c.Catalog().Version() {
-		return
+	if v != nil && v.Version() > c.Catalog().Version() && corrections == c.corrections.Load() {
+		c.setLocked(v)
 	}
+}
+
+func (c *Cache) setLocked(v *catalog.View) {
 	if own := c.Fleet(); own != (catalog.FleetID{}) && v.Fleet() != own {
 		c.o.Log.Error("a catalog of another fleet is refused", event.Is("foreign-catalog"),
 			zap.Stringer("own", own), zap.Stringer("other", v.Fleet()))
@@ -141,7 +149,7 @@ func (c *Cache) Load() error {
 		return fmt.Errorf("data directory %s belongs to fleet %s, but its %s is of fleet %s: remove that file",
 			c.o.DataDir, c.FleetName(), datadir.CatalogFile, fleet)
 	}
-	c.saved = v.Version()
+	c.saved.Store(v.Version())
 	c.view.Store(v)
 	c.told.Store(v.Version())
 	c.o.Book.update(v)
@@ -151,14 +159,20 @@ func (c *Cache) Load() error {
 // save writes the view for the next start, and returns false if the disk has that view already. After a failure the
 // next call tries again.
 func (c *Cache) save() (tried bool) {
-	v := c.Catalog()
-	if v.Version() <= c.saved {
+	c.setMu.Lock()
+	corrections, v := c.corrections.Load(), c.Catalog()
+	c.setMu.Unlock()
+	if v.Version() <= c.saved.Load() {
 		return false
 	}
 	if err := datadir.ReplaceFile(c.path(), catalog.EncodeView(v)); err != nil {
 		c.o.Log.Warn("the copy of the catalog cannot be written", zap.Error(err))
-	} else {
-		c.saved = v.Version()
+		return true
+	}
+	c.setMu.Lock()
+	defer c.setMu.Unlock()
+	if corrections == c.corrections.Load() {
+		c.saved.Store(v.Version())
 	}
 	return true
 }

@@ -44,6 +44,8 @@ type Replica interface {
 type ClientOptions struct {
 	Peers   *peer.Peers
 	Replica Replica
+	// Standings may be nil if no replica is ever withheld.
+	Standings Standings
 	// Applied rings when Replica has started or changed.
 	Applied task.Signal
 	// Listed are the hosts of this host's configuration.
@@ -62,17 +64,22 @@ type Client struct {
 	turn   atomic.Uint64 // picks the holder of the catalog that is asked next
 	// misled is the version of a view that some commands did not fit. The next fetch takes a whole view.
 	misled atomic.Uint64
+	// verified is the doubt for which the cache was last corrected.
+	verified atomic.Pointer[string]
 }
 
 // NewClient returns a client that keeps the roster's cache fresh.
 func NewClient(r *Roster, o ClientOptions) *Client {
-	return &Client{o: o, roster: r, log: r.Cache.o.Log, status: r.Cache.o.Status}
+	c := &Client{o: o, roster: r, log: r.Cache.o.Log, status: r.Cache.o.Status}
+	c.verified.Store(new(""))
+	return c
 }
 
-// Holds says whether a full replica of the catalog runs here that votes, and that Raft links with its leader.
+// Holds says whether a full replica of the catalog runs here that votes, is not withheld, and that Raft links with
+// its leader.
 func (c *Client) Holds() bool {
 	id, ok := c.o.Replica.FullID()
-	if !ok || !c.roster.Follows(c.roster.Self(), catalog.ShardID) {
+	if !ok || c.withheld(c.roster.Self()) || !c.roster.Follows(c.roster.Self(), catalog.ShardID) {
 		return false
 	}
 	p, known := c.roster.Catalog().Placement(catalog.ShardID)
@@ -86,9 +93,12 @@ func (c *Client) nextHolder() (uint64, error) {
 	if !ok {
 		return 0, code.New(code.Unavailable, "this host does not know where the catalog is")
 	}
+	if err := c.refuseHalted(); err != nil {
+		return 0, err
+	}
 	var alive, silent []uint64
 	for _, r := range p.Replicas {
-		if r.HostID == c.roster.Self() || r.Birth == catalog.BirthWitness || !r.Votes() {
+		if r.HostID == c.roster.Self() || r.Birth == catalog.BirthWitness || !r.Votes() || c.withheld(r.HostID) {
 			continue
 		}
 		if c.o.Peers.Answers(r.HostID) && c.roster.Follows(r.HostID, catalog.ShardID) {
@@ -178,7 +188,7 @@ func (c *Client) proposeUntilAnswered(ctx context.Context, command catalog.Comma
 			e = &code.Error{Code: code.Internal, Effect: code.EffectMaybe, Cause: err}
 		}
 		effect = max(effect, e.Effect)
-		if ctx.Err() == nil && !c.status.tasks.Stopped() && WorthRepeating(e) {
+		if ctx.Err() == nil && !c.status.tasks.Stopped() && (WorthRepeating(e) || c.asksAnother(e)) {
 			task.Pause(ctx, 20*time.Millisecond)
 			continue
 		}
@@ -232,9 +242,15 @@ func (c *Client) ProposeAt(ctx context.Context, hostID uint64, command []byte) (
 
 // ProposeHere proposes once, at this host's replica.
 func (c *Client) ProposeHere(ctx context.Context, command []byte) (catalog.Result, error) {
+	if err := c.RefuseWithheld(); err != nil {
+		return catalog.Result{}, err
+	}
 	result, err := c.o.Replica.Propose(ctx, command)
 	if err != nil {
 		return catalog.Result{}, err
+	}
+	if err := c.RefuseWithheld(); err != nil {
+		return catalog.Result{}, code.Maybe(code.MetadataQuarantined, err, "the result may be wrong: repeat the call")
 	}
 	return decodeResult(result)
 }
@@ -251,12 +267,26 @@ func decodeResult(b []byte) (catalog.Result, error) {
 func (c *Client) Read(ctx context.Context) (*catalog.View, error) {
 	ctx, cancel := task.WithDefaultTimeout(ctx, c.o.Timeout)
 	defer cancel()
+	for {
+		v, err := c.readOnce(ctx)
+		if !c.asksAnother(err) || ctx.Err() != nil {
+			return v, err
+		}
+		task.Pause(ctx, 20*time.Millisecond)
+	}
+}
+
+func (c *Client) readOnce(ctx context.Context) (*catalog.View, error) {
+	corrections := c.roster.corrections.Load()
 	if c.Holds() {
 		if err := c.o.Replica.ReadIndex(ctx); err != nil {
 			return nil, c.explainDeadline(err)
 		}
+		if err := c.RefuseWithheld(); err != nil {
+			return nil, err
+		}
 		v := c.o.Replica.View()
-		c.roster.Set(v)
+		c.keep(corrections, v)
 		return v, nil
 	}
 	hostID, err := c.nextHolder()
@@ -264,12 +294,15 @@ func (c *Client) Read(ctx context.Context) (*catalog.View, error) {
 		return nil, err
 	}
 	known := c.roster.Catalog()
+	if c.Unverified() {
+		known = catalog.NewState().Seal()
+	}
 	request := &peerv1.ReadCatalogRequest{KnownVersion: known.Version(), TakesCommands: c.takesCommands(known)}
 	resp, err := c.o.Peers.Service(hostID).ReadCatalog(ctx, connect.NewRequest(request))
 	if err != nil {
 		return nil, peer.FromConnect(err)
 	}
-	v, err := c.take(known, resp.Msg)
+	v, err := c.take(corrections, known, resp.Msg)
 	if err != nil {
 		return nil, &code.Error{Code: code.Internal, Effect: code.EffectNone, Cause: err}
 	}

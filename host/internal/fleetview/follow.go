@@ -32,7 +32,9 @@ func (c *Client) Follow(ctx context.Context) {
 	var saver sync.WaitGroup
 	saver.Go(func() { c.keepSaved(ctx) })
 	for ctx.Err() == nil {
-		if c.Holds() {
+		if c.inDoubt() {
+			c.followInDoubt(ctx)
+		} else if c.Holds() {
 			c.roster.Set(c.o.Replica.View())
 			c.awaitOwn(ctx)
 		} else if err := c.watch(ctx); err != nil {
@@ -53,7 +55,7 @@ func (c *Client) awaitOwn(ctx context.Context) {
 	case <-c.o.Applied:
 	case <-ctx.Done():
 	case <-timer.C:
-		if hostID, newer := c.newerHost(); newer {
+		if hostID, newer := c.newerHost(); newer && !c.inDoubt() {
 			if err := c.WatchAt(ctx, hostID); err != nil {
 				c.log.Debug("a newer catalog cannot be read now", zap.Error(err))
 			}
@@ -113,19 +115,19 @@ func (c *Client) WatchAt(ctx context.Context, hostID uint64) error {
 	outrun.Go(func() {
 		for task.Pause(ctx, c.o.ReportInterval); ctx.Err() == nil; task.Pause(ctx, c.o.ReportInterval) {
 			_, newer := c.newerHost()
-			if newer && (!peers.Answers(hostID) || peers.CatalogVersion(hostID) <= c.roster.Catalog().Version()) {
+			if c.inDoubt() || newer && (!peers.Answers(hostID) || peers.CatalogVersion(hostID) <= c.roster.Catalog().Version()) {
 				cancel()
 			}
 		}
 	})
-	known, began := c.roster.Catalog(), time.Now()
+	corrections, known, began := c.roster.corrections.Load(), c.roster.Catalog(), time.Now()
 	resp, err := peers.Service(hostID).WatchCatalog(ctx, connect.NewRequest(&peerv1.WatchCatalogRequest{
 		AfterVersion: known.Version(), WaitMs: uint32(watchWait.Milliseconds()), TakesCommands: c.takesCommands(known),
 	}))
 	if err != nil {
 		return peer.FromConnect(err)
 	}
-	if _, err = c.take(known, resp.Msg); err == nil && resp.Msg.Version == known.Version() {
+	if _, err = c.take(corrections, known, resp.Msg); err == nil && resp.Msg.Version == known.Version() {
 		task.Pause(ctx, RetryPause-time.Since(began)) // A host that closes answers at once, without news.
 	}
 	return err
@@ -137,7 +139,9 @@ func (c *Client) takesCommands(known *catalog.View) bool {
 }
 
 // take gives the cache the view of an answer to a host that has known. It returns once OnChange has taken that view.
-func (c *Client) take(known *catalog.View, news *peerv1.WatchCatalogResponse) (v *catalog.View, err error) {
+func (c *Client) take(
+	corrections uint64, known *catalog.View, news *peerv1.WatchCatalogResponse,
+) (v *catalog.View, err error) {
 	switch {
 	case len(news.View) > 0:
 		v, err = catalog.DecodeView(news.View)
@@ -153,7 +157,7 @@ func (c *Client) take(known *catalog.View, news *peerv1.WatchCatalogResponse) (v
 		c.misled.Store(known.Version())
 		return nil, err
 	}
-	c.roster.Set(v)
+	c.keep(corrections, v)
 	return v, nil
 }
 

@@ -140,9 +140,9 @@ func (i *Isolation) saveLocked() {
 func (i *Isolation) Reports() (out []peer.StandingReport) {
 	for key, s := range i.verdicts.All() {
 		out = append(out, peer.StandingReport{
-			Shard: key.Shard, Replica: key.Replica, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
+			Shard: key.Shard, Replica: key.Replica, Quarantined: s.Quarantined, Disputed: s.Disputed,
 			Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason, Unproven: s.Unproven,
-			Stranded: s.Quarantined && i.standings.Stranded(key.Shard),
+			Stranded: s.Quarantined && i.standings.Stranded(key.Shard), Heal: s.Heal && !i.cfg.ManualHeal,
 		})
 	}
 	slices.SortFunc(out, quarantine.Compare)
@@ -157,6 +157,7 @@ func (i *Isolation) Run(ctx context.Context) {
 		var tick <-chan time.Time
 		if table := i.standings.All(); len(table) > 0 {
 			tick = time.After(isolationTick)
+			i.giveUpCatalogSide()
 			for shard := range table {
 				i.transferLead(shard)
 			}
@@ -217,6 +218,10 @@ func (i *Isolation) open(run *engine.Replica, started func()) {
 func (i *Isolation) enforceShard(shard uint64) {
 	run, err := i.engine.FullReplica(shard)
 	if err != nil {
+		return
+	}
+	if shard == catalog.ShardID { // The catalog has no state for the callbacks, and counts no copies.
+		run.SetWithheld(i.standings.Withholds(shard, run.ID))
 		return
 	}
 	r := enforcements.Of(run)

@@ -26,6 +26,7 @@ type Config struct {
 	SnapshotEntries, LowSpaceBytes uint64
 	DedupFilterBytes               int64
 	Installer                      replica.Installer
+	ManualHeal                     bool
 
 	OnReplicaStarted func(shard uint64, replica queue.ReplicaID, r queue.Reader)
 	OnApplied        func(shard uint64, a queue.Applied)
@@ -37,6 +38,7 @@ type Config struct {
 	OnPoisoned       func(shard uint64, err error)
 	OnCooled         func(shard uint64)
 	OnReplicaStopped func(shard uint64)
+	OnCatalogStarted func(replica queue.ReplicaID)
 }
 
 // Options are the parts that this package uses.

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/storage"
@@ -21,15 +22,25 @@ func (i *Isolation) Quarantine(shard uint64, replica queue.ReplicaID, index uint
 		return err
 	}
 	key := datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}
+	isNew := false
 	i.setStanding(key, func(s storage.Standing) storage.Standing {
 		if !s.Quarantined {
+			isNew = !s.Disputed
 			s = storage.Standing{Quarantined: true, Index: index, Reason: storage.CleanReason(reason)}
 			storage.LogQuarantine(i.Log, key, s)
 		}
-		s.Heal = s.Heal || heal
+		s.Heal = s.Heal || heal && shard != catalog.ShardID
 		return s
 	})
+	if i.keepCatalog(key, isNew) && heal && shard == catalog.ShardID {
+		i.setStanding(key, func(s storage.Standing) storage.Standing { s.Heal = s.Quarantined; return s })
+	}
 	return nil
+}
+
+// AwaitsOperator says whether Config.ManualHeal keeps a replica as it is, even if the replica is damaged too.
+func (i *Isolation) AwaitsOperator(key datadir.ReplicaKey) bool {
+	return i.cfg.ManualHeal && i.verdicts.Get(key).Quarantined
 }
 
 // Dispute records that this host's replica differs from another replica, and that no majority decides which is right.
@@ -43,25 +54,28 @@ func (i *Isolation) Dispute(shard uint64, replica queue.ReplicaID, index uint64,
 		return code.New(code.InvalidArgument, "serving: name the replica of shard %d that is to serve", shard)
 	}
 	key := datadir.ReplicaKey{Shard: shard, Replica: uint64(replica)}
+	isNew := false
 	i.setStanding(key, func(s storage.Standing) storage.Standing {
 		if s.Quarantined || s.Index > index {
 			return s
 		}
+		isNew = !s.Disputed
 		return storage.Standing{Disputed: true, Serving: serving, Index: index}
 	})
+	i.keepCatalog(key, isNew)
 	return nil
 }
 
 // EndDispute removes the dispute of this host's replica of a shard, if there is one. After an error the dispute stays.
 func (i *Isolation) EndDispute(shard uint64) error {
-	_, err := i.lift(i.roster.Present(shard), func(s storage.Standing) bool { return s.Disputed })
+	_, err := i.lift(i.present(shard), func(s storage.Standing) bool { return s.Disputed })
 	return err
 }
 
 // Release lifts the quarantine of this host's replica, or lets an unproven replica serve without a comparison, on an
 // operator's order. After an error the standing stays.
 func (i *Isolation) Release(shard uint64) error {
-	key := i.roster.Present(shard)
+	key := i.present(shard)
 	lifted, err := i.lift(key, func(s storage.Standing) bool { return s.Quarantined || s.Unproven })
 	if lifted {
 		i.Log.Warn("an operator has accepted a replica's state as it is", event.Is("replica-released"),
@@ -86,7 +100,7 @@ func (i *Isolation) SaveEvidence(shard uint64, replica queue.ReplicaID, data []b
 }
 
 func (i *Isolation) checkPresent(shard uint64, replica queue.ReplicaID) error {
-	if replica == 0 || i.roster.Present(shard).Replica != uint64(replica) {
+	if replica == 0 || i.present(shard).Replica != uint64(replica) {
 		return code.New(code.NotReplica, "host %d holds no full replica %d of shard %d", i.HostID, replica, shard)
 	}
 	return nil

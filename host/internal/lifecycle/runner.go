@@ -98,6 +98,9 @@ func (r *Runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	r.quiescer.OnStart(run)
 	r.tracker.OnStart(p, run)
 	run.SetWithheld(r.standings.Of(p.Shard).Of(own.ID).Quarantined)
+	if p.Shard == catalog.ShardID && !run.Witness {
+		r.isolation.openCatalog(run)
+	}
 	if err := r.loadLastEntry(run); err != nil {
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}

@@ -125,7 +125,7 @@ func (pl *Planner) planned(v *catalog.View) []catalog.Planned {
 			v.Repair(hostID).Due && pl.heard(hostID) == "" && pl.Watch.Hold(v) == ""
 	}
 	if step, ok := v.CatalogStep(pl.Roster.Reachable, longSilent); ok {
-		out = append(out, step)
+		out = append(out, pl.Standings.Vet(step))
 	}
 	plan := pl.heals(v)
 	for _, d := range pl.Standings.Damaged(v) {

@@ -102,6 +102,10 @@ func (t *Table) needsChoice(shard uint64, id queue.ReplicaID) *code.Error {
 	if !slices.ContainsFunc(p.Replicas, rival) {
 		return nil
 	}
+	if shard == catalog.ShardID {
+		return code.New(code.ReplicaNeeded, "the replicas of the catalog differ, and a move would discard one side: "+
+			"see RB-30 of the runbook")
+	}
 	q, _ := t.Roster.Catalog().QueueOfShard(shard)
 	return code.New(code.ReplicaNeeded, "the replicas of shard %d differ, and a move would discard one side: "+
 		"compare them with %s, and give up one side with %s", shard,

@@ -58,10 +58,12 @@ func (t *Table) ServingSide(shard uint64) queue.ReplicaID {
 	}
 	var candidates []candidate
 	for _, r := range t.SoundReplicas(shard) {
+		// The choice for the catalog must not depend on the catalog. A side that leaves it is quarantined instead.
+		leaves := shard != catalog.ShardID && t.Roster.Catalog().Leaves(shard, r.ID)
 		candidates = append(candidates, candidate{
 			id:    r.ID,
 			level: !t.farBehind(shard, r),
-			stays: !t.Roster.Catalog().Leaves(shard, r.ID) && !all.Of(r.ID).Unproven,
+			stays: !leaves && !all.Of(r.ID).Unproven,
 			named: uint64(r.ID) == newest.Serving,
 			side:  all.isSide(r.ID),
 		})
@@ -107,12 +109,16 @@ func (t *Table) awaitsProof(shard uint64, id queue.ReplicaID) bool {
 	})
 }
 
-// appliedAt returns the applied index of a host's replica, as far as this host knows.
+// appliedAt returns the applied index of a host's replica, as far as this host knows. The catalog reports no such
+// index, so the end of its log stands in.
 func (t *Table) appliedAt(shard, hostID uint64) (index uint64, known bool) {
 	if index, runs := t.Local.Applied(shard); runs && hostID == t.Roster.Self() {
 		return index, true
 	}
 	report, ok := t.Roster.Reported(hostID, shard)
+	if shard == catalog.ShardID {
+		return report.LastIndex, ok
+	}
 	return report.Applied, ok
 }
 

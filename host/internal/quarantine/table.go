@@ -89,6 +89,9 @@ func (t *Table) All() map[uint64]Shard {
 // Of returns a shard's standings; nil for nearly every shard.
 func (t *Table) Of(shard uint64) Shard { return t.All()[shard] }
 
+// Doubted says whether a replica of a shard has a standing.
+func (t *Table) Doubted(shard uint64) bool { return len(t.Of(shard)) > 0 }
+
 // Gather returns this host's own standings together with those that the other hosts report of the replicas in v.
 func (t *Table) Gather(v *catalog.View, own []peer.StandingReport) map[uint64]Shard {
 	all := slices.Clone(own)

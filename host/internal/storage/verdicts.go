@@ -10,9 +10,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // Verdicts holds the standings of this host's own replicas, in memory and in the quarantine folder. Safe for concurrent
@@ -33,6 +35,9 @@ func (v *Verdicts) load(log *zap.Logger) error {
 	keys, err := v.dir.replicas()
 	for _, key := range keys {
 		err = errors.Join(err, v.dir.remove(key, evidenceFile+".next"), v.dir.remove(key, standingFile+".next"))
+		if key.Shard == catalog.ShardID {
+			err = errors.Join(err, v.dir.remove(key, keptCatalogFile+".next"))
+		}
 		s := v.dir.standing(key)
 		v.Set(key, s)
 		if s.Quarantined {
@@ -65,6 +70,12 @@ func (v *Verdicts) Set(key datadir.ReplicaKey, s Standing) {
 
 // LogQuarantine logs that a replica is quarantined, and why.
 func LogQuarantine(log *zap.Logger, key datadir.ReplicaKey, s Standing) {
+	if key.Shard == catalog.ShardID {
+		log.Error("this host's replica of the catalog is quarantined, and the host uses the other replicas",
+			event.Is("catalog-quarantined"), zap.Stringer("code", code.MetadataQuarantined),
+			zap.Uint64("replica", key.Replica), zap.Uint64("index", s.Index), zap.String("reason", s.Reason))
+		return
+	}
 	log.Error("a replica is quarantined, and serves nothing until it is healed", event.Is("replica-quarantined"),
 		zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Uint64("index", s.Index),
 		zap.String("reason", s.Reason))

@@ -175,7 +175,7 @@ func (o *outboundStream) SendChunk(chunk raftpb.Chunk) error {
 	if o.sent += uint64(len(chunk.Data)); ofQueue && o.sent > o.estimate {
 		s.surplus.Store(chunk.ShardID, surplus{o.sent - o.estimate, time.Now()})
 	}
-	if ofQueue && s.standings.Withheld(chunk.ShardID, s.HostID) {
+	if !chunk.Witness && s.standings.Withheld(chunk.ShardID, s.HostID) {
 		o.Close() // The stream is cut short, and the receiver never installs a partial snapshot.
 	}
 	if o.conn == nil {
@@ -218,6 +218,8 @@ func (o *outboundStream) begin(first *raftpb.Chunk, ofQueue bool) error {
 		}
 		// This announces the size. Dragonboat ignores FileInfo unless HasFileInfo is set.
 		first.FileInfo.FileSize = s.Size(first.ShardID)
+	} else if !first.Witness && s.mustWait(datadir.ReplicaKey{Shard: first.ShardID, Replica: first.ReplicaID}) {
+		return nil // This host's replica of the catalog is withheld.
 	}
 	conn, err := o.t.ITransport.GetSnapshotConnection(o.ctx, o.target)
 	if err == nil {

@@ -22,8 +22,10 @@ const (
 )
 
 type AuditRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Request       []byte                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Request []byte                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	// The request is about the catalog. It is sent only once the catalog has level 7.
+	Catalog       bool `protobuf:"varint,60,opt,name=catalog,proto3" json:"catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -63,6 +65,13 @@ func (x *AuditRequest) GetRequest() []byte {
 		return x.Request
 	}
 	return nil
+}
+
+func (x *AuditRequest) GetCatalog() bool {
+	if x != nil {
+		return x.Catalog
+	}
+	return false
 }
 
 type AuditResponse struct {
@@ -113,9 +122,10 @@ var File_peerv1_audit_proto protoreflect.FileDescriptor
 
 const file_peerv1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x12peerv1/audit.proto\x12\rtierq.peer.v1\"(\n" +
+	"\x12peerv1/audit.proto\x12\rtierq.peer.v1\"B\n" +
 	"\fAuditRequest\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"+\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\x12\x18\n" +
+	"\acatalog\x18< \x01(\bR\acatalog\"+\n" +
 	"\rAuditResponse\x12\x1a\n" +
 	"\bresponse\x18\x01 \x01(\fR\bresponse2R\n" +
 	"\fAuditService\x12B\n" +

@@ -57,7 +57,7 @@ func NewQuotas(m *Member, b Bounds, l AuditLog) *Quotas {
 func (qs *Quotas) Follow(v *catalog.View) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if qs.accounts != nil && v.Version() <= qs.version {
+	if qs.accounts != nil && !v.Supersedes(qs.version) {
 		return
 	}
 	// A new queue can matter only in the audit log's tenant, and only if that is the second tenant.

@@ -240,9 +240,11 @@ func (x *CheckedReplica) GetSizeBytes() uint64 {
 }
 
 type BeginCheckRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Names the catalog in place of a queue and a partition. This takes an operator.
+	Catalog       bool `protobuf:"varint,60,opt,name=catalog,proto3" json:"catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -289,6 +291,13 @@ func (x *BeginCheckRequest) GetPartition() uint32 {
 		return x.Partition
 	}
 	return 0
+}
+
+func (x *BeginCheckRequest) GetCatalog() bool {
+	if x != nil {
+		return x.Catalog
+	}
+	return false
 }
 
 type BeginCheckResponse struct {
@@ -352,7 +361,9 @@ type AwaitCheckRequest struct {
 	Host    uint64 `protobuf:"varint,3,opt,name=host,proto3" json:"host,omitempty"`
 	RoundId uint64 `protobuf:"varint,4,opt,name=round_id,json=roundId,proto3" json:"round_id,omitempty"`
 	// How long to wait, from 0 to 20,000.
-	WaitMs        uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Names the catalog in place of a queue and a partition. This takes an operator.
+	Catalog       bool `protobuf:"varint,60,opt,name=catalog,proto3" json:"catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -422,6 +433,13 @@ func (x *AwaitCheckRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *AwaitCheckRequest) GetCatalog() bool {
+	if x != nil {
+		return x.Catalog
+	}
+	return false
+}
+
 type AwaitCheckResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent if the round's host does not respond or has forgotten the round. In that case, call BeginCheck again.
@@ -468,9 +486,11 @@ func (x *AwaitCheckResponse) GetRound() *CheckRound {
 }
 
 type CheckStatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Names the catalog in place of a queue and a partition. This takes an operator.
+	Catalog       bool `protobuf:"varint,60,opt,name=catalog,proto3" json:"catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -517,6 +537,13 @@ func (x *CheckStatusRequest) GetPartition() uint32 {
 		return x.Partition
 	}
 	return 0
+}
+
+func (x *CheckStatusRequest) GetCatalog() bool {
+	if x != nil {
+		return x.Catalog
+	}
+	return false
 }
 
 type CheckStatusResponse struct {
@@ -729,7 +756,9 @@ type ShardDiffRequest struct {
 	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The maximum number of keys to return, up to 1,000. 0 means 100.
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Names the catalog in place of a queue and a partition. This takes an operator.
+	Catalog       bool `protobuf:"varint,60,opt,name=catalog,proto3" json:"catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -783,6 +812,13 @@ func (x *ShardDiffRequest) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ShardDiffRequest) GetCatalog() bool {
+	if x != nil {
+		return x.Catalog
+	}
+	return false
 }
 
 type ShardDiffResponse struct {
@@ -1005,10 +1041,12 @@ func (x *KeySide) GetSizeBytes() uint64 {
 }
 
 type ReleaseReplicaRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Host          uint64                 `protobuf:"varint,3,opt,name=host,proto3" json:"host,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Host      uint64                 `protobuf:"varint,3,opt,name=host,proto3" json:"host,omitempty"`
+	// Names the catalog in place of a queue and a partition. This takes an operator.
+	Catalog       bool `protobuf:"varint,60,opt,name=catalog,proto3" json:"catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1100,13 @@ func (x *ReleaseReplicaRequest) GetHost() uint64 {
 		return x.Host
 	}
 	return 0
+}
+
+func (x *ReleaseReplicaRequest) GetCatalog() bool {
+	if x != nil {
+		return x.Catalog
+	}
+	return false
 }
 
 type ReleaseReplicaResponse struct {
@@ -1449,24 +1494,27 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\n" +
 	"read_bytes\x18\b \x01(\x04R\treadBytes\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\t \x01(\x04R\tsizeBytes\"G\n" +
+	"size_bytes\x18\t \x01(\x04R\tsizeBytes\"a\n" +
 	"\x11BeginCheckRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\rR\tpartition\"T\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
+	"\acatalog\x18< \x01(\bR\acatalog\"T\n" +
 	"\x12BeginCheckResponse\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\x04R\x04host\x12*\n" +
-	"\x05round\x18\x02 \x01(\v2\x14.tierq.v1.CheckRoundR\x05round\"\x8f\x01\n" +
+	"\x05round\x18\x02 \x01(\v2\x14.tierq.v1.CheckRoundR\x05round\"\xa9\x01\n" +
 	"\x11AwaitCheckRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x03 \x01(\x04R\x04host\x12\x19\n" +
 	"\bround_id\x18\x04 \x01(\x04R\aroundId\x12\x17\n" +
-	"\await_ms\x18\x05 \x01(\rR\x06waitMs\"@\n" +
+	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12\x18\n" +
+	"\acatalog\x18< \x01(\bR\acatalog\"@\n" +
 	"\x12AwaitCheckResponse\x12*\n" +
-	"\x05round\x18\x01 \x01(\v2\x14.tierq.v1.CheckRoundR\x05round\"H\n" +
+	"\x05round\x18\x01 \x01(\v2\x14.tierq.v1.CheckRoundR\x05round\"b\n" +
 	"\x12CheckStatusRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\rR\tpartition\"\x8c\x01\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
+	"\acatalog\x18< \x01(\bR\acatalog\"\x8c\x01\n" +
 	"\x13CheckStatusResponse\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12(\n" +
 	"\x04last\x18\x02 \x01(\v2\x14.tierq.v1.CheckRoundR\x04last\x125\n" +
@@ -1485,11 +1533,12 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\aoverdue\x18\n" +
 	" \x01(\bR\aoverdue\x12\x14\n" +
 	"\x05error\x18\v \x01(\tR\x05error\x12,\n" +
-	"\bcatch_up\x18\f \x01(\v2\x11.tierq.v1.CatchUpR\acatchUp\"\\\n" +
+	"\bcatch_up\x18\f \x01(\v2\x11.tierq.v1.CatchUpR\acatchUp\"v\n" +
 	"\x10ShardDiffRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xb4\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x18\n" +
+	"\acatalog\x18< \x01(\bR\acatalog\"\xb4\x01\n" +
 	"\x11ShardDiffResponse\x12*\n" +
 	"\x05round\x18\x01 \x01(\v2\x14.tierq.v1.CheckRoundR\x05round\x129\n" +
 	"\vdifferences\x18\x02 \x03(\v2\x17.tierq.v1.KeyDifferenceR\vdifferences\x12\x18\n" +
@@ -1509,11 +1558,12 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x12\n" +
 	"\x04hash\x18\x05 \x01(\tR\x04hash\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x06 \x01(\x04R\tsizeBytes\"_\n" +
+	"size_bytes\x18\x06 \x01(\x04R\tsizeBytes\"y\n" +
 	"\x15ReleaseReplicaRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
-	"\x04host\x18\x03 \x01(\x04R\x04host\"\x18\n" +
+	"\x04host\x18\x03 \x01(\x04R\x04host\x12\x18\n" +
+	"\acatalog\x18< \x01(\bR\acatalog\"\x18\n" +
 	"\x16ReleaseReplicaResponse\"J\n" +
 	"\x13ListCatchUpsRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1d\n" +

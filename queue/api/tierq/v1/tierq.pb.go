@@ -7423,9 +7423,15 @@ type Host struct {
 	// The hosts whose Raft link with this host loses packets, or has a round trip that is too long for a commit.
 	RaftSlowWith []uint64 `protobuf:"varint,19,rep,packed,name=raft_slow_with,json=raftSlowWith,proto3" json:"raft_slow_with,omitempty"`
 	// The host is a standby: it leads and delivers only while no other replica can.
-	Standby       bool `protobuf:"varint,50,opt,name=standby,proto3" json:"standby,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Standby bool `protobuf:"varint,50,opt,name=standby,proto3" json:"standby,omitempty"`
+	// quarantined (METADATA_QUARANTINED) or disputed, if the host's replica of the catalog differs from another replica.
+	CatalogStanding string `protobuf:"bytes,60,opt,name=catalog_standing,json=catalogStanding,proto3" json:"catalog_standing,omitempty"`
+	// The fleet rebuilds this quarantined replica of the catalog automatically.
+	CatalogHeal bool `protobuf:"varint,61,opt,name=catalog_heal,json=catalogHeal,proto3" json:"catalog_heal,omitempty"`
+	// This disputed replica answers for the catalog.
+	CatalogServing bool `protobuf:"varint,62,opt,name=catalog_serving,json=catalogServing,proto3" json:"catalog_serving,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Host) Reset() {
@@ -7594,6 +7600,27 @@ func (x *Host) GetRaftSlowWith() []uint64 {
 func (x *Host) GetStandby() bool {
 	if x != nil {
 		return x.Standby
+	}
+	return false
+}
+
+func (x *Host) GetCatalogStanding() string {
+	if x != nil {
+		return x.CatalogStanding
+	}
+	return ""
+}
+
+func (x *Host) GetCatalogHeal() bool {
+	if x != nil {
+		return x.CatalogHeal
+	}
+	return false
+}
+
+func (x *Host) GetCatalogServing() bool {
+	if x != nil {
+		return x.CatalogServing
 	}
 	return false
 }
@@ -11842,7 +11869,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xe7\x04\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xde\x05\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -11868,7 +11895,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\vpeer_relays\x18\x12 \x03(\v2\x13.tierq.v1.PeerRelayR\n" +
 	"peerRelays\x12$\n" +
 	"\x0eraft_slow_with\x18\x13 \x03(\x04R\fraftSlowWith\x12\x18\n" +
-	"\astandby\x182 \x01(\bR\astandby\"C\n" +
+	"\astandby\x182 \x01(\bR\astandby\x12)\n" +
+	"\x10catalog_standing\x18< \x01(\tR\x0fcatalogStanding\x12!\n" +
+	"\fcatalog_heal\x18= \x01(\bR\vcatalogHeal\x12'\n" +
+	"\x0fcatalog_serving\x18> \x01(\bR\x0ecatalogServing\"C\n" +
 	"\tPeerRelay\x12\x1b\n" +
 	"\tfrom_host\x18\x01 \x01(\x04R\bfromHost\x12\x19\n" +
 	"\bvia_host\x18\x02 \x01(\x04R\aviaHost\"\x14\n" +

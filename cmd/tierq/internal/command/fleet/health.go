@@ -32,6 +32,9 @@ func noteHealth(a *cli.App, st *tierqv1.FleetStatusResponse) {
 	for _, f := range doctor.HealthFindings(st.GetHosts()) {
 		a.Note(f.Detail)
 	}
+	for _, f := range doctor.CatalogFindings(st.GetHosts()) {
+		a.Note(f.Subject + ": " + f.Detail)
+	}
 	if ids := st.GetUnjoinedHosts(); len(ids) > 0 {
 		a.Note("not in the fleet yet, and without a vote: " + doctor.HostNames(ids))
 	}

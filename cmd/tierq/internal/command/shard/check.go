@@ -16,8 +16,9 @@ import (
 
 func shardCheck(a *cli.App) *cobra.Command {
 	var in cli.PartitionFlag
+	var ofCatalog bool
 	c := &cobra.Command{
-		Use:   "check QUEUE[/PARTITION]",
+		Use:   "check [QUEUE[/PARTITION]]",
 		Short: "run an anti-entropy check now, which compares the full replicas even under load",
 		Long: "Run an anti-entropy check now. Each full replica reads its state at the same log index, and checks\n" +
 			"its disk. A replica that is found wrong is quarantined. Progress goes to stderr. The command\n" +
@@ -25,7 +26,7 @@ func shardCheck(a *cli.App) *cobra.Command {
 			"The exit code is 0 if all replicas are equal, and 4 otherwise. The verdict not_compared does not\n" +
 			"mean damage: it means that a replica could not take part.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			targets, err := targets(cmd.Context(), a, args[0], in)
+			targets, err := targetsOrCatalog(cmd.Context(), a, args, in, ofCatalog)
 			if err != nil {
 				return err
 			}
@@ -35,6 +36,7 @@ func shardCheck(a *cli.App) *cobra.Command {
 		},
 	}
 	in.Register(c, "all partitions in turn")
+	c.Flags().BoolVar(&ofCatalog, "catalog", false, "compare the catalog (the fleet's metadata) instead of a queue")
 	return c
 }
 
@@ -45,11 +47,15 @@ func checkAll(ctx context.Context, a *cli.App, c *client.Client, targets []targe
 		"REASON")
 	var findings []string
 	for _, t := range targets {
-		round, err := c.CheckShard(ctx, t.queue, t.partition, checkProgress(a, t))
+		round, err := t.check(ctx, c, checkProgress(a, t))
 		if code.Is(err, code.NoLeader) { // Continue with the other partitions, which may have leaders.
-			findings = append(findings, fmt.Sprintf("%s: not compared, because the partition has no leader: "+
-				"run `tierq doctor`", t))
+			findings = append(findings, fmt.Sprintf("%s: not compared, because the %s has no leader: "+
+				"run `tierq doctor`", t, t.kind()))
 			continue
+		}
+		if err != nil && ctx.Err() != nil && t.catalog {
+			findings = append(findings, "catalog: the wait has ended without a verdict, but a started round continues")
+			break
 		}
 		if err != nil && ctx.Err() != nil {
 			findings = append(findings, fmt.Sprintf("%s: the wait has ended without a verdict, but a started round "+
@@ -60,7 +66,7 @@ func checkAll(ctx context.Context, a *cli.App, c *client.Client, targets []targe
 			break
 		}
 		for _, r := range round.Replicas {
-			rows.AddRow(t.partition, round.Shard, round.Index, round.Verdict, r.ReplicaId, r.Host, r.Outcome, r.Keys,
+			rows.AddRow(t.cell(), round.Shard, round.Index, round.Verdict, r.ReplicaId, r.Host, r.Outcome, r.Keys,
 				shortRoot(a, r.Root), r.Reason)
 		}
 		if round.Verdict != verdictEqual {

@@ -17,8 +17,9 @@ const maxDiffKeys = 1000
 func shardDiff(a *cli.App) *cobra.Command {
 	var in cli.PartitionFlag
 	var limit uint32
+	var ofCatalog bool
 	c := &cobra.Command{
-		Use:   "diff QUEUE[/PARTITION]",
+		Use:   "diff [QUEUE[/PARTITION]]",
 		Short: "show the storage keys in which the replicas last differed, with each replica's value",
 		Long: "Show the storage keys in which the replicas differed, from the newest anti-entropy check that found\n" +
 			"a difference. The command runs no new check, and exits with 0 even if it shows differences. The\n" +
@@ -28,7 +29,7 @@ func shardDiff(a *cli.App) *cobra.Command {
 			if limit < 1 || limit > maxDiffKeys {
 				return cli.Usagef("--limit %d: use 1 to %d", limit, maxDiffKeys)
 			}
-			targets, err := targets(cmd.Context(), a, args[0], in)
+			targets, err := targetsOrCatalog(cmd.Context(), a, args, in, ofCatalog)
 			if err != nil {
 				return err
 			}
@@ -43,6 +44,7 @@ func shardDiff(a *cli.App) *cobra.Command {
 	}
 	in.Register(c, cli.AllPartitions)
 	c.Flags().Uint32Var(&limit, "limit", 100, "maximum number of keys per partition, up to 1000")
+	c.Flags().BoolVar(&ofCatalog, "catalog", false, "show the catalog (the fleet's metadata) instead of a queue")
 	return c
 }
 
@@ -60,11 +62,13 @@ func readDiffs(ctx context.Context, a *cli.App, c *client.Client, targets []targ
 	limit uint32) ([]partitionDiff, error) {
 	var diffs []partitionDiff
 	for _, t := range targets {
-		res, err := c.ShardDiff(ctx, &tierqv1.ShardDiffRequest{Queue: t.queue, Partition: t.partition, Limit: limit})
+		res, err := c.ShardDiff(ctx, &tierqv1.ShardDiffRequest{
+			Queue: t.queue, Partition: t.partition, Catalog: t.catalog, Limit: limit,
+		})
 		if err != nil {
 			return nil, err
 		}
-		st, err := c.CheckStatus(ctx, t.queue, t.partition)
+		st, err := t.status(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -97,10 +101,10 @@ func printDiffs(a *cli.App, diffs []partitionDiff) error {
 		if err != nil {
 			return err
 		}
-		rounds.AddRow(d.of.partition, d.Round.Shard, d.Round.Index, timeCell(d.Round.BeganUnixMs), d.Round.Verdict,
+		rounds.AddRow(d.of.cell(), d.Round.Shard, d.Round.Index, timeCell(d.Round.BeganUnixMs), d.Round.Verdict,
 			d.lastVerdict, len(d.Differences)+int(d.Omitted), d.Omitted, d.Incomplete, nested)
 		for _, row := range sides.Rows {
-			keys.AddRow(append([]any{d.of.partition}, row...)...)
+			keys.AddRow(append([]any{d.of.cell()}, row...)...)
 		}
 	}
 	if a.JSON {

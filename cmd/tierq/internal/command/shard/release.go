@@ -14,9 +14,9 @@ import (
 
 func shardRelease(a *cli.App) *cobra.Command {
 	var host uint64
-	var yes bool
+	var yes, ofCatalog bool
 	c := &cobra.Command{
-		Use:   "release QUEUE[/PARTITION] --host HOST",
+		Use:   "release [QUEUE[/PARTITION]] --host HOST",
 		Short: "end a replica's quarantine without repairing it, if no healthy replica is left",
 		Long: "Let a quarantined replica serve again without repairing it. The replica may deliver wrong data, and\n" +
 			"copy that data to other replicas. If a healthy replica exists, use `tierq shard rebuild` instead.\n" +
@@ -27,7 +27,7 @@ func shardRelease(a *cli.App) *cobra.Command {
 			if host == 0 {
 				return cli.Usagef("give --host: the host of the quarantined replica, as `tierq doctor` shows")
 			}
-			targets, err := targets(cmd.Context(), a, args[0], cli.PartitionFlag{})
+			targets, err := targetsOrCatalog(cmd.Context(), a, args, cli.PartitionFlag{}, ofCatalog)
 			if err != nil {
 				return err
 			}
@@ -41,15 +41,20 @@ func shardRelease(a *cli.App) *cobra.Command {
 	}
 	c.Flags().Uint64Var(&host, "host", 0, "the host of the quarantined replica")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm the release; without this flag the command only shows the replica")
+	c.Flags().BoolVar(&ofCatalog, "catalog", false,
+		"release the replica of the catalog (the fleet's metadata) instead of a queue's")
 	return c
 }
 
 func releaseReplica(ctx context.Context, a *cli.App, c *client.Client, t target, host uint64, yes bool) error {
-	st, err := c.CheckStatus(ctx, t.queue, t.partition)
+	st, err := t.status(ctx, c)
 	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(st.Replicas, func(r *tierqv1.ReplicaStanding) bool { return r.Host == host })
+	if i < 0 && t.catalog {
+		return cli.Usagef("--host %d has no full replica of the catalog: name the host of the quarantined one", host)
+	}
 	if i < 0 {
 		return cli.Usagef("--host %d has no full replica of %s; %s lists the replicas", host, t, t.command("digest"))
 	}
@@ -68,13 +73,13 @@ func releaseReplica(ctx context.Context, a *cli.App, c *client.Client, t target,
 	case !yes:
 		refusal = t.releaseWarning(st, host)
 	default:
-		if err := c.ReleaseReplica(ctx, t.queue, t.partition, host); err != nil {
+		if err := t.release(ctx, c, host); err != nil {
 			return err
 		}
 		result = "released"
 	}
 	row := cli.NewTable("PARTITION", "SHARD", "REPLICA", "HOST", "RESULT", "REASON")
-	row.AddRow(t.partition, st.Shard, r.ReplicaId, host, result, r.Reason)
+	row.AddRow(t.cell(), st.Shard, r.ReplicaId, host, result, r.Reason)
 	if err := a.PrintOne(row); err != nil || refusal == "" {
 		return err
 	}

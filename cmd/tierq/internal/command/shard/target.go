@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierq/tierq/cmd/tierq/internal/cli"
 	"github.com/tierq/tierq/node/doctor"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
@@ -15,9 +16,14 @@ import (
 type target struct {
 	tenant, queue string
 	partition     uint32
+	// catalog says that the target is the catalog instead. The other fields are then empty.
+	catalog bool
 }
 
 func (t target) forDoctor() doctor.Partition {
+	if t.catalog {
+		return doctor.Catalog
+	}
 	return doctor.Partition{Tenant: t.tenant, Queue: t.queue, Number: t.partition}
 }
 
@@ -25,6 +31,57 @@ func (t target) String() string { return t.forDoctor().String() }
 
 func (t target) command(verb string, flags ...any) string {
 	return t.forDoctor().Command(verb, flags...)
+}
+
+func (t target) kind() string {
+	if t.catalog {
+		return "catalog"
+	}
+	return "partition"
+}
+
+// cell is the target in a column PARTITION, which is empty for the catalog.
+func (t target) cell() any {
+	if t.catalog {
+		return nil
+	}
+	return t.partition
+}
+
+func (t target) check(ctx context.Context, c *client.Client,
+	progress func(*tierqv1.CheckRound)) (*tierqv1.CheckRound, error) {
+	if t.catalog {
+		return c.CheckCatalog(ctx, progress)
+	}
+	return c.CheckShard(ctx, t.queue, t.partition, progress)
+}
+
+func (t target) status(ctx context.Context, c *client.Client) (*tierqv1.CheckStatusResponse, error) {
+	if t.catalog {
+		return c.CatalogCheckStatus(ctx)
+	}
+	return c.CheckStatus(ctx, t.queue, t.partition)
+}
+
+func (t target) release(ctx context.Context, c *client.Client, host uint64) error {
+	if t.catalog {
+		return c.ReleaseCatalogReplica(ctx, host)
+	}
+	return c.ReleaseReplica(ctx, t.queue, t.partition, host)
+}
+
+// targetsOrCatalog is targets for a command that takes either a queue or --catalog.
+func targetsOrCatalog(ctx context.Context, a *cli.App, args []string, in cli.PartitionFlag,
+	ofCatalog bool) ([]target, error) {
+	switch {
+	case ofCatalog == (len(args) == 1):
+		return nil, cli.Usagef("give either a queue or --catalog")
+	case !ofCatalog:
+		return targets(ctx, a, args[0], in)
+	case in.Number != nil:
+		return nil, cli.Usagef("the catalog has no partitions: leave out --partition")
+	}
+	return []target{{catalog: true}}, nil
 }
 
 // targets returns the partitions that a command should work on. QUEUE alone selects all partitions, and QUEUE/PARTITION
@@ -49,12 +106,12 @@ func targets(ctx context.Context, a *cli.App, text string, in cli.PartitionFlag)
 	err := a.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		q, err := c.LocateQueue(ctx, name)
 		for _, p := range q.GetPartitions() {
-			all = append(all, target{a.Tenant, name, p.Number})
+			all = append(all, target{tenant: a.Tenant, queue: name, partition: p.Number})
 		}
 		return err
 	})
 	if in.Number != nil {
-		all = []target{{a.Tenant, name, *in.Number}}
+		all = []target{{tenant: a.Tenant, queue: name, partition: *in.Number}}
 	}
 	return all, err
 }
