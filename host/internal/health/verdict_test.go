@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "github.com/tierq/tierq/test/testseed"
 )
 
 // Signals change one at a time and then last, so that holds and filters run out and results are repeated.
