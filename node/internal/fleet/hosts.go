@@ -185,12 +185,24 @@ func (hs *Hosts) MoveLeader(ctx context.Context, shard, toHost uint64) error {
 	switch {
 	case !known:
 		return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
-	case hostID == toHost:
-		return nil
 	case hostID != hs.id:
 		return hs.Elsewhere(hostID, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone})
+	case hostID == toHost:
+		return hs.confirmLead(ctx, shard)
 	}
 	return hs.raft.HandOver(ctx, shard, to.ID)
+}
+
+// confirmLead asks a quorum whether this host leads a shard. What a host knows of the leader may be late, and of a cold
+// shard it is only a forecast.
+func (hs *Hosts) confirmLead(ctx context.Context, shard uint64) error {
+	if err := hs.raft.ReadIndex(ctx, shard); err != nil {
+		return err
+	}
+	if leader, _ := hs.raft.OwnLeader(shard); leader != hs.id {
+		return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+	}
+	return nil
 }
 
 // ListEvents implements api.Hosts.

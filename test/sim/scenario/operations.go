@@ -57,15 +57,15 @@ func (u *users) grow(ctx context.Context, q *queue, _ *host) error {
 	return err
 }
 
-// moveLeader checks that the host has led during the call. The leader of a cold partition is only the host that would
-// campaign first, and a shard with one voter sends no Raft messages, so neither has a leader that can be seen.
+// moveLeader checks that the host has led during the call. A shard with one voter sends no Raft messages, so it has no
+// leader that can be seen.
 func (u *users) moveLeader(ctx context.Context, q *queue, h *host) error {
 	p, err := u.anyPartition(ctx, q)
 	if err != nil {
 		return err
 	}
 	known := len(u.leaders[p.Shard])
-	if err := u.client.MoveLeader(ctx, p.Shard, h.id); err != nil || known == 0 || p.Cold {
+	if err := u.client.MoveLeader(ctx, p.Shard, h.id); err != nil || known == 0 {
 		return err
 	}
 	time.Sleep(sec) // The new leader may not have sent its first message yet.
