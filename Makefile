@@ -365,6 +365,12 @@ define fault.sim-soak
 	$(GO) run ./test/sim -scenario sweep -seed $(SEED) -seeds 2
 endef
 
+## the simulation of 100 hosts with lasting damage, and the time of a repair at 9 and at 27 hosts; needs 16 GB
+define fault.sim-scale
+	for seed in 4 5 6 7; do $(GO) run ./test/sim -scenario scale/repair-time -seed $$seed | grep ' result ' || exit 1; done
+	$(GO) run ./test/sim -scenario scale/hundred-hosts -seed $(SEED)
+endef
+
 ## test the simulation itself: it must find each planted fault, and repeat 50 seeds exactly
 define fault.sim-check
 	$(GO) run ./test/sim -plants -seed 400000 -seeds 200
