@@ -203,7 +203,9 @@ func TestManualHealLeavesAWrongReplicaToTheOperator(t *testing.T) {
 			require.Empty(t, wrong.raft.Planned())
 			require.Zero(t, wrong.raft.CatchUpStats().Healed)
 		}
-		f.eventually("the rebuild is accepted", func() bool { return wrong.RebuildReplica(f.ctx, f.shard, wrong.id) == nil })
+		f.eventually("the rebuild is accepted", func() bool {
+			return wrong.RebuildReplica(f.ctx, f.shard, wrong.id) == nil
+		})
 		f.awaitSuccessor(wrong, old)
 		f.requireEqual()
 	})

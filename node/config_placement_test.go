@@ -54,11 +54,16 @@ func TestPlacementWarningsAgreeWithTheCatalog(t *testing.T) {
 		s := catalog.NewState()
 		var first []catalog.Replica
 		for id := range uint64(3) {
-			first = append(first, catalog.Replica{ID: queue.ReplicaID(id + 1), HostID: 100 + id, Birth: catalog.BirthInitial})
+			first = append(first, catalog.Replica{
+				ID: queue.ReplicaID(id + 1), HostID: 100 + id, Birth: catalog.BirthInitial,
+			})
 		}
-		require.Empty(t, s.Apply(1, &catalog.InitFleet{FleetID: catalog.FleetID{1}, MACKey: [32]byte{1}, Members: first}).Detail)
+		form := &catalog.InitFleet{FleetID: catalog.FleetID{1}, MACKey: [32]byte{1}, Members: first}
+		require.Empty(t, s.Apply(1, form).Detail)
 		for _, h := range c.Hosts {
-			listed := catalog.Host{ID: h.ID, Role: catalog.HostFull, RaftAddr: h.Raft, PeerAddr: h.Peer, Domain: h.Domain}
+			listed := catalog.Host{
+				ID: h.ID, Role: catalog.HostFull, RaftAddr: h.Raft, PeerAddr: h.Peer, Domain: h.Domain,
+			}
 			if h.Role == RoleWitness {
 				listed.Role = catalog.HostWitness
 			}

@@ -15,7 +15,8 @@ import (
 // comparedCommands make a catalog of LevelCompare with a record of each kind.
 func comparedCommands() []Command {
 	commands := []Command{&InitFleet{FleetID: FleetID{1}, MACKey: [32]byte{0xAA, 0xAA, 0xAA, 0xAA}, Members: []Replica{
-		{ID: 1, HostID: 1, Birth: BirthInitial}, {ID: 2, HostID: 2, Birth: BirthInitial}, {ID: 3, HostID: 3, Birth: BirthInitial},
+		{ID: 1, HostID: 1, Birth: BirthInitial}, {ID: 2, HostID: 2, Birth: BirthInitial},
+		{ID: 3, HostID: 3, Birth: BirthInitial},
 	}}}
 	for id := uint64(1); id <= 3; id++ {
 		commands = append(commands, &RegisterHost{Host: Host{
@@ -25,7 +26,8 @@ func comparedCommands() []Command {
 	create := &CreateQueue{Tenant: "shop", Name: "orders", Replicas: 3, OperationID: 7}
 	create.Options.EnsureDefaults()
 	token := AccessToken{ID: 9, Hash: [32]byte{0xAA, 0xAA, 0xAA, 0xAA}, Tenant: "shop", Roles: RoleAdmin, Name: "ci"}
-	return append(commands, Checkpoint(), &PutTenant{Tenant: Tenant{Name: "shop"}}, create, &CreateAccessToken{Token: token})
+	return append(commands, Checkpoint(), &PutTenant{Tenant: Tenant{Name: "shop"}}, create,
+		&CreateAccessToken{Token: token})
 }
 
 func comparedState(t testing.TB) *State {

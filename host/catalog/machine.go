@@ -16,7 +16,7 @@ type Machine struct {
 	// OnPoison is called once, in the apply goroutine, when a committed entry cannot be decoded, before the apply waits
 	// for Release: the caller then stops the replica from another goroutine and calls Release. It must not block.
 	OnPoison func(error)
-	// OnCheckpoint is called with the state after each Checkpoint, in the apply goroutine: it must not block. May be nil.
+	// OnCheckpoint gets the state after each Checkpoint, in the apply goroutine: it must not block. May be nil.
 	OnCheckpoint func(index uint64, v *View)
 
 	mu      sync.Mutex // guards current and applied, and apply against Seal

@@ -140,7 +140,8 @@ func (p Partition) wrongAdvice(host uint64, reason string, heal bool) string {
 		what = codeMetadataQuarantined + ": " + strings.Replace(what, "replica", "catalog's replica", 1)
 	}
 	if heal && p == Catalog {
-		return fmt.Sprintf("%s, and the fleet rebuilds it: see %s and `tierq host list --moves`", what, p.Command("diff"))
+		return fmt.Sprintf("%s, and the fleet rebuilds it: see %s and `tierq host list --moves`",
+			what, p.Command("diff"))
 	}
 	if heal {
 		return fmt.Sprintf("%s, and the fleet heals it: see %s and %s", what, p.Command("diff"), p.Command("watch"))

@@ -56,7 +56,8 @@ var table = []Info{
 			"configure the group, or use another name"},
 	{MetadataReadOnly, "METADATA_READ_ONLY", ClassTransient, "the catalog has no quorum: wait, or bring its hosts back"},
 	{MetadataQuarantined, "METADATA_QUARANTINED", ClassOperator,
-		"a replica of the catalog differs from the others, and no sound replica has served the call: run `tierq doctor`"},
+		"a replica of the catalog differs from the others, and no sound replica has served the call: " +
+			"run `tierq doctor`"},
 	{UnknownGroup, "UNKNOWN_GROUP", ClassPermanent, "the group does not exist: check its name; a call without a group means the default group"},
 	{MutationFenced, "MUTATION_FENCED", ClassRenegotiate, "the request is based on an outdated version: read the " +
 		"current state, and try again"},

@@ -115,7 +115,8 @@ func (c *Client) WatchAt(ctx context.Context, hostID uint64) error {
 	outrun.Go(func() {
 		for task.Pause(ctx, c.o.ReportInterval); ctx.Err() == nil; task.Pause(ctx, c.o.ReportInterval) {
 			_, newer := c.newerHost()
-			if c.inDoubt() || newer && (!peers.Answers(hostID) || peers.CatalogVersion(hostID) <= c.roster.Catalog().Version()) {
+			lags := !peers.Answers(hostID) || peers.CatalogVersion(hostID) <= c.roster.Catalog().Version()
+			if c.inDoubt() || newer && lags {
 				cancel()
 			}
 		}
