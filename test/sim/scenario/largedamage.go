@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tierq/tierq/node"
@@ -88,8 +89,19 @@ func (p placed) on(h *host) bool {
 	return h != nil && slices.ContainsFunc(p.Replicas, func(r *tierqv1.Replica) bool { return r.Host == h.id })
 }
 
+// eachQueue calls do for many queues at once.
+func (d *damagedFleet) eachQueue(do func(*queue)) {
+	for some := range slices.Chunk(d.live(), 200) {
+		var all sync.WaitGroup
+		for _, q := range some {
+			all.Go(func() { do(q) })
+		}
+		all.Wait()
+	}
+}
+
 func (d *damagedFleet) partitions() (all []placed) {
-	for _, q := range d.live() {
+	d.eachQueue(func(q *queue) {
 		d.within(recoveryTime, "recovery: a queue cannot be located", func(ctx context.Context) error {
 			at, err := d.client.LocateQueue(ctx, q.name)
 			for _, p := range at.GetPartitions() {
@@ -97,7 +109,7 @@ func (d *damagedFleet) partitions() (all []placed) {
 			}
 			return err
 		})
-	}
+	})
 	return all
 }
 
@@ -246,14 +258,15 @@ func (d *damagedFleet) verifySurvivors() {
 			p.queue.end()
 		}
 	}
-	for _, q := range d.live() {
+	d.eachQueue(func(q *queue) {
 		if !refusing[q] {
 			d.checkAccepts(q, "recovery: a queue with a quorum takes no publish")
 		}
 		d.awaitFinished(q)
 		d.checkLog(q)
 		d.checkAccount(q)
-	}
+		q.end()
+	})
 	d.awaitRepaired()
 	d.say("check", "%d of %d queues work", len(d.live()), len(d.queues))
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	_ "unsafe" // for go:linkname
 
@@ -25,7 +24,7 @@ const idle consumer = "no consumer until the end"
 // disk. Nobody helps the repair. One queue in 20 has users all the time, and the others hold a message.
 func hundredHosts(r *run) {
 	const hosts, queues = 100, 2000
-	r.world.WatchHeap()
+	r.world.ExpectManyHosts()
 	sendQueueLength = 256 // With 8,192 messages, the queues of all pairs of hosts would take 16 GB.
 	s := settings{shape: strings.Repeat("F", hosts)}
 	s.config.RepairAfter, s.config.MemoryBytes = 5*sec, 128<<20
@@ -52,29 +51,20 @@ func hundredHosts(r *run) {
 	zone := d.domainOf(pick(r, d.hosts...).id)
 	d.lose(slices.DeleteFunc(slices.Clone(d.hosts), func(h *host) bool { return d.domainOf(h.id) != zone })...)
 	d.fill(pick(r, d.hosts...))
-	time.Sleep(2 * s.config.RepairAfter)
+	time.Sleep(s.config.RepairAfter)
 	d.awaitRepaired()
 	d.rebalance()
-	d.eachQueue(func(q *queue) { d.checkAccepts(q, "recovery: a queue with a quorum takes no publish") })
-	d.verifySurvivors()
-}
-
-// eachQueue calls do for many queues at once.
-func (d *damagedFleet) eachQueue(do func(*queue)) {
-	for some := range slices.Chunk(d.live(), 200) {
-		var all sync.WaitGroup
-		for _, q := range some {
-			all.Go(func() { do(q) })
-		}
-		all.Wait()
+	if slices.ContainsFunc(d.partitions(), func(p placed) bool { return !d.hasQuorum(p) || p.on(d.filled) }) {
+		d.fail("placement: a partition has lost its quorum with one zone, or is left on the full disk")
 	}
+	d.verifySurvivors()
 }
 
 // repairTime measures how long a fleet takes to replace a lost host that holds 36 partitions of 5 MiB, when every host
 // may send and receive 256 KiB a second. The seed's remainder by 4 chooses 9 or 27 hosts, without zones or in three.
 func repairTime(r *run) {
 	const partitions, bodies, bodyBytes = 36, 10, 512 << 10
-	r.world.WatchHeap()
+	r.world.ExpectManyHosts()
 	hosts, zones := []int{9, 27}[r.seed%2], []int{0, 3}[r.seed/2%2]
 	s := settings{shape: strings.Repeat("F", hosts)}
 	s.config.CatchUp.BytesPerSecond, s.config.CatchUp.MinStateBytes = 256<<10, 1

@@ -95,9 +95,13 @@ func Run(seed uint64, main func(*World)) {
 	})
 }
 
-// WatchHeap collects garbage by the growth of the heap, not by steps. Dozens of hosts can allocate more than the real
-// machine has within one virtual second.
-func (w *World) WatchHeap() { w.watchHeap <- struct{}{} }
+// ExpectManyHosts prepares for dozens of hosts. These can allocate more than the real machine has within one virtual
+// second, so garbage is collected by the growth of the heap. Their periodic work also falls on the same instants, so an
+// instant may have more steps.
+func (w *World) ExpectManyHosts() {
+	simLimitSteps(100*stepsPerInstant, outcome.Spin)
+	w.watchHeap <- struct{}{}
+}
 
 func heapHasGrown() bool {
 	samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
