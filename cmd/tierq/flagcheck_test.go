@@ -27,7 +27,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		schedule-pause schedule-put schedule-resume schedule-run send settle-ack settle-extend settle-nack settle-reject
 		settle-release shard-rebuild shard-recover shard-release snapshot-restore snapshot-save tenant-configure
 		tenant-create tenant-delete tenant-put token-create token-revoke init init-add init-renew snapshot-run work
-		snapshot-prune`)
+		snapshot-prune host-standby`)
 	strict := strings.Fields(`
 		add paused
 		abort accept accept-clock ack all as atomic cancel catalog consumer delay dry-run due every expect-last file
@@ -36,7 +36,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		start state take-held tenant text to unordered until witnesses yes zone dir full new-ca san witness keep
 		concurrency content-type drain header-file hold-for job-timeout metrics ready-url url across-homes
 		to-queue to-group keep-dead former-queue former-group
-		key-base64 retry whole-group prune refill late interrupt`)
+		key-base64 retry whole-group prune refill late interrupt off`)
 	for _, o := range slices.Concat(definitions.OptionsOf(&tierqv1.QueueOptions{}),
 		definitions.OptionsOf(&tierqv1.GroupConfig{}), definitions.OptionsOf(&tierqv1.Tenant{})) {
 		strict = append(strict, o.Flag())

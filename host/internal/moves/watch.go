@@ -78,7 +78,7 @@ func (w *Watch) Left(hostID uint64) time.Duration {
 	return max(left, w.settled-now, 0)
 }
 
-// Hold says why no repair may act now; "" if repairs may. If more than a third of the hosts are silent, a broken
+// Hold says why no repair may act now; "" if repairs may. If a third of the hosts or more are silent, a broken
 // network is more likely than so many dead hosts. The hosts of a failure domain fail together, so the silent hosts of
 // the worst domain count as one host. A host does not count once it is declared lost, or repaired or drained.
 func (w *Watch) Hold(v *catalog.View) string {
@@ -97,7 +97,7 @@ func (w *Watch) Hold(v *catalog.View) string {
 			}
 		}
 	}
-	if failures := len(silent) - worst + 1; failures < 2 || 3*failures <= hosts-worst+1 {
+	if failures := len(silent) - worst + 1; failures < 2 || 3*failures < hosts-worst+1 {
 		return ""
 	}
 	return fmt.Sprintf("%d of %d hosts are silent (hosts %s): start them, or declare the dead ones lost",
