@@ -177,8 +177,9 @@ var (
 	// fileOfShard matches what a shard other than the catalog has in the data directory.
 	fileOfShard = regexp.MustCompile(
 		`^(checks|quarantine)/.|/snapshot-part-([02-9]|1\d)|/snapshot-([2-9]|1\d)\d*-\d+$`)
-	// fileOfSweep matches the two files in which a host keeps how far its checks of cold shards are.
-	fileOfSweep = regexp.MustCompile(`^checks/(compared|scrubbed)$`)
+	// fileOfSweep matches the two files in which a host keeps how far its checks of cold shards are, and
+	// its one record of the catalog's comparison.
+	fileOfSweep = regexp.MustCompile(`^checks/(compared|scrubbed|catalog|catalog/1\.json)$`)
 )
 
 // leftovers returns an error if the host shows anything of a queue or a tenant.
