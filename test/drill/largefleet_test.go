@@ -51,7 +51,7 @@ func drillNineHosts(d *drilling) {
 		require.Contains(d.t, d.do("advice"), "is filling up")
 		n.leaveFree(full, lowSpace/2)
 		rig.Eventually(d.t, rig.ReadyWithin, "the disk is low", func() error {
-			if r := d.shell("tierq host describe $HOST"); !regexp.MustCompile(`DISK:? +low`).MatchString(r.Stdout) {
+			if r := d.shell("tierq host describe $HOST"); !regexp.MustCompile(`(?m) low$`).MatchString(r.Stdout) {
 				return fmt.Errorf("%s", r.Stdout)
 			}
 			return nil
@@ -228,5 +228,5 @@ func adviseOnLackOfSpace(a *advising) {
 	finding := a.advice(a.do("tierq doctor || true"), "disks: rebalance")
 	require.Equal(a.t, finding, a.advice(remedy, "diskRelievable: rebalance"))
 	a.mends(remedy, "diskRelievable: rebalance")
-	a.do("echo accepted | tierq send first; echo accepted | tierq send second")
+	a.do("tierq send first accepted; tierq send second accepted")
 }
