@@ -212,21 +212,19 @@ func (n *stocked) leaveFree(h *rig.Host, free int64) {
 }
 
 func adviseOnLackOfSpace(a *advising) {
-	f := rig.LayFleet(a.t, 4, 0)
-	f.StartAll()
-	a.enter(f)
+	f := rig.NewFleet(a.t, 3, 0)
+	a.start(f)
 	a.blind = true // The state that advice may change has no replicas; the checks below look at those.
-	a.do("tierq host drain 4; tierq queue create first; tierq queue create second")
 	short := f.Host(1)
 	short.Kill()
 	short.Configure("low_space_bytes: 1125899906842624\n") // more than any disk has
 	short.Restart()
 	require.Contains(a.t, a.looks(a.console("is short of space$"), "diskFilling: queue usage"), "QUEUE")
 
-	a.do("tierq host drain 4 --cancel")
+	a.admit(a.newHost("full"))
 	remedy := a.console("other hosts have room")
 	finding := a.advice(a.do("tierq doctor || true"), "disks: rebalance")
 	require.Equal(a.t, finding, a.advice(remedy, "diskRelievable: rebalance"))
 	a.mends(remedy, "diskRelievable: rebalance")
-	a.do("tierq send first accepted; tierq send second accepted")
+	a.do("tierq send $Q accepted")
 }
