@@ -18,7 +18,8 @@ var largeScenarios = map[string]func(*run){
 	"story/new-queues-avoid-a-full-disk":  newQueuesAvoidAFullDisk,
 	"story/rebalance-skips-a-full-disk":   rebalanceSkipsAFullDisk,
 
-	"scale/hundred-hosts": hundredHosts,
+	"scale/twenty-hosts":  func(r *run) { lastingDamage(r, 20) },
+	"scale/hundred-hosts": func(r *run) { lastingDamage(r, 100) },
 	"scale/repair-time":   repairTime,
 }
 

@@ -20,10 +20,11 @@ var sendQueueLength uint64
 // idle leaves a queue alone until the users are quiet, so that the queue can go cold.
 const idle consumer = "no consumer until the end"
 
-// hundredHosts has 100 hosts in three zones, and 20 queues for each host. It loses a host and then a zone, and fills a
+// lastingDamage has hosts in three zones, and 20 queues for each host. It loses a host and then a zone, and fills a
 // disk. Nobody helps the repair. One queue in 20 has users all the time, and the others hold a message.
-func hundredHosts(r *run) {
-	const hosts, queues = 100, 2000
+func lastingDamage(r *run, hosts int) {
+	queues := 20 * hosts
+	r.manyHosts = hosts
 	r.world.ExpectManyHosts()
 	sendQueueLength = 256 // With 8,192 messages, the queues of all pairs of hosts would take 16 GB.
 	s := settings{shape: strings.Repeat("F", hosts)}
