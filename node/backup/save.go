@@ -320,6 +320,12 @@ func (s *saving) partition(
 			}
 		}
 	}
+	if e := code.Of(err); e != nil && e.Code == code.Divergent && e.LeaderHost != 0 {
+		// A sound replica exists, so a later backup can succeed without an operator.
+		unreached := code.New(code.Unavailable, "host %d has a sound replica, and does not answer", e.LeaderHost)
+		unreached.Cause = err
+		return out, unreached
+	}
 	return out, err
 }
 
