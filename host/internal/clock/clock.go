@@ -21,6 +21,9 @@ const (
 	wallStep = time.Hour
 	// skewedReads is how often the wall clock is read while it is refused or disputed.
 	skewedReads = time.Second
+	// noticedStep is the step of the wall clock that is compared at once. After a correction of the clock, the delays of
+	// new messages would otherwise count from the wrong time until the next reading.
+	noticedStep = 100 * time.Millisecond
 )
 
 // Clock is a host's time. Durations use boot time. Wall time is the last accepted reading of the machine's clock, plus
@@ -36,6 +39,7 @@ type Clock struct {
 	accepted   int64         // the last accepted reading of the wall clock, in Unix ms
 	at         time.Duration // the time since boot at which c.accepted was read
 	nextRead   time.Duration // boot time of the next reading
+	lastRead   int64         // the wall clock less the time since boot at the last reading, in ms
 	skewed     bool
 	tolerated  time.Duration // the offset to the other hosts that an operator has accepted
 	agreement  agreement
@@ -145,7 +149,8 @@ func (c *Clock) now() (hostTime, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.boot()
-	if now >= c.nextRead {
+	step := c.wall().UnixMilli() - now.Milliseconds() - c.lastRead
+	if now >= c.nextRead || max(step, -step) > noticedStep.Milliseconds() {
 		c.readLocked(now)
 	}
 	if c.skewed {
@@ -185,6 +190,7 @@ func (c *Clock) stampLocked(now time.Duration) queue.Stamp {
 // The estimate ignores a response that took more than 400 ms, unless it is that host's first response.
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
+	c.lastRead = wall - now.Milliseconds()
 	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.agreement == clockDisputed
 	c.agreement, c.earliest, c.latest = clockAgreed, 0, 0
 	confirms := false
@@ -288,7 +294,7 @@ func (c *Clock) Accept() {
 	if offset := nearer(medians(append(c.peers(), 0))); !agrees(offset, 0) {
 		c.tolerated = offset
 	}
-	c.nextRead = c.at + wallInterval
+	c.nextRead, c.lastRead = c.at+wallInterval, c.accepted-c.at.Milliseconds()
 }
 
 // Skewed reports whether this host's clock differs from the fleet's.
