@@ -216,6 +216,7 @@ func (s *State) deleteTenant(c *DeleteTenant) (bool, *refusal) {
 		return false, refuse(code.LimitReached, "tenant %s has %d queues: delete them first", t.Name, n)
 	}
 	s.d.dropTenant(t)
+	s.d.countRevocation()
 	for _, a := range s.d.accessTokens.Values() {
 		if a.Tenant == t.Name && t.Name != DefaultTenant {
 			s.d.dropToken(a)
@@ -260,6 +261,7 @@ func (s *State) revokeAccessToken(c *RevokeAccessToken) (bool, *refusal) {
 	t, ok := s.d.accessTokens.Get(c.ID)
 	if ok {
 		s.d.dropToken(t)
+		s.d.countRevocation()
 	}
 	return ok, nil
 }

@@ -448,6 +448,8 @@ func golden() map[string][]byte {
 		"view-holds":      EncodeView(goldenHolds(v)),
 		"record-backup":   Encode(&RecordBackup{1_800_000_000_000}),
 		"set-standby":     Encode(&SetStandby{2, true}),
+		"unless-revoked":  Encode(&UnlessRevoked{5, &PutTenant{Tenant{Name: "acme"}}}),
+		"view-revoked":    EncodeView(goldenRevocations(v)),
 		"view-standby":    EncodeView(goldenStandby(v)),
 		"view-backup":     EncodeView(goldenBackup(v)),
 		"create-saver":    Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "default", Roles: RoleBackup}}),

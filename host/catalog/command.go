@@ -11,7 +11,7 @@ import (
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
 // *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair,
 // *StartRedrive, *ReportRedrives, *PutHold, *EndHold, *RecordBackup, *StartMessageMove, *ReportMessageMove,
-// *CancelMessageMove, *SetStandby, *AvoidingDisks.
+// *CancelMessageMove, *SetStandby, *AvoidingDisks, *UnlessRevoked.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -76,6 +76,7 @@ const (
 	tagSetStandby = 57
 
 	tagAvoidingDisks = 60
+	tagUnlessRevoked = 61
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -229,6 +230,8 @@ func (d *decoder) command(tag uint8) Command {
 		return &RegisterHost{Host: d.host()}
 	case tagCreateQueue:
 		return d.createQueue()
+	case tagUnlessRevoked:
+		return d.unlessRevoked()
 	case tagAvoidingDisks:
 		return d.avoidingDisks()
 	case tagAvoiding:

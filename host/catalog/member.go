@@ -155,6 +155,7 @@ func (s *State) joinHost(c *JoinHost, r *Result) (bool, *refusal) {
 	}
 	if !known {
 		delete(s.d.joinTokens, c.TokenID)
+		s.d.countRevocation()
 	}
 	return changed, nil
 }

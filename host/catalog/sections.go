@@ -33,6 +33,7 @@ const (
 	sectionMessageMoves = 41
 	sectionFormerOwners = 42
 	sectionStandbys     = 43
+	sectionRevocations  = 44
 )
 
 // section is one of them, encoded.
@@ -71,6 +72,7 @@ func (d *data) sections() []section {
 		})},
 		{sectionFormerOwners, d.encodedFormerOwners()},
 		{sectionStandbys, list(d.standbys, func(e *encoder, id uint64, _ bool) { e.u64(id) })},
+		{sectionRevocations, d.encodedRevocations()},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -129,6 +131,10 @@ func (d *decoder) section(tag uint16, out *data) {
 		unlist(d, 9, out.hostStates, func() (uint64, HostState) { return d.u64(), HostState(d.u8()) })
 	case sectionRemoved:
 		unlist(d, 8, out.removed, func() (uint64, bool) { return d.u64(), true })
+	case sectionRevocations:
+		if out.revocations = d.u64(); out.revocations == 0 {
+			d.err = errMalformed
+		}
 	case sectionStandbys:
 		unlist(d, 8, out.standbys, func() (uint64, bool) { return d.u64(), true })
 	case sectionMoves:

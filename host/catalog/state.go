@@ -60,6 +60,7 @@ type data struct {
 	repairs      map[uint64]Repair // by host
 	holds        map[uint64]Hold
 	standbys     map[uint64]bool // by host
+	revocations  uint64
 
 	index
 	history history
@@ -149,6 +150,8 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.revokeAccessToken(c)
 	case *GrowQueue:
 		return s.growQueue(c, avoided{}, r)
+	case *UnlessRevoked:
+		return s.unlessRevoked(c, r)
 	case *AvoidingDisks:
 		return s.avoidingDisks(c, r)
 	case *Avoiding:
