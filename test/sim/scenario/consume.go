@@ -23,12 +23,16 @@ const (
 	competing consumer = "a consumer at each host"
 	// reading receives with the min_index of each publish.
 	reading consumer = "reads its own writes"
+	// idle leaves a queue alone, so that it can go cold. The scenario starts a consumer when it checks the queue.
+	idle consumer = "no consumer until the end"
 )
 
 func (u *users) consume(q *queue) {
 	switch q.consumer {
 	case streaming:
 		u.stream(q)
+		return
+	case idle:
 		return
 	case competing:
 		for _, h := range u.fullHosts() {

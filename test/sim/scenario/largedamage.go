@@ -259,6 +259,9 @@ func (d *damagedFleet) verifySurvivors() {
 		}
 	}
 	d.eachQueue(func(q *queue) {
+		if q.consumer == idle {
+			go d.poll(q)
+		}
 		if !refusing[q] {
 			d.checkAccepts(q, "recovery: a queue with a quorum takes no publish")
 		}

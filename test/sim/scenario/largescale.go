@@ -17,9 +17,6 @@ import (
 //go:linkname sendQueueLength github.com/tierq/tierq/host/internal/engine.sendQueueLength
 var sendQueueLength uint64
 
-// idle leaves a queue alone until the users are quiet, so that the queue can go cold.
-const idle consumer = "no consumer until the end"
-
 // lastingDamage has hosts in three zones, and 20 queues for each host. It loses a host and then a zone, and fills a
 // disk. Nobody helps the repair. One queue in 20 has users all the time, and the others hold a message.
 func lastingDamage(r *run, hosts int) {
@@ -58,6 +55,7 @@ func lastingDamage(r *run, hosts int) {
 	if slices.ContainsFunc(d.partitions(), func(p placed) bool { return !d.hasQuorum(p) || p.on(d.filled) }) {
 		d.fail("placement: a partition has lost its quorum with one zone, or is left on the full disk")
 	}
+	d.say("check", "the full disk is relieved, and every partition has a quorum")
 	d.verifySurvivors()
 }
 
