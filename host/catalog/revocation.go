@@ -46,8 +46,8 @@ func (d *data) countRevocation() {
 	}
 }
 
-// Revocations counts the tokens that were revoked, the join tokens that were used and the tenants that were deleted,
-// from LevelMessageMoves on.
+// Revocations counts the tokens that were revoked, the tenants that were deleted and the hosts that have joined, from
+// LevelMessageMoves on. A join counts because it may use up a join token.
 func (v *View) Revocations() uint64 { return v.d.revocations }
 
 // encodedRevocations is the section of that count; nil while it is 0.
