@@ -9,9 +9,14 @@ import (
 	"strings"
 )
 
-// coveredPackages are the core. A program writes no counters unless its main package is covered too.
-const coveredPackages = "./host,./host/catalog,./host/internal/...,./host/peer,./wal,./witness,./swarm,./queue/store," +
-	"./queue/replica,./queue/home,./test/sim/scenario"
+const (
+	modulePrefix = "github.com/tierq/tierq/"
+	// corePackages are those whose coverage is reported.
+	corePackages = "./host,./host/catalog,./host/internal/...,./host/peer,./wal,./witness,./swarm,./queue/store," +
+		"./queue/replica,./queue/home"
+	// coveredPackages get counters. A program writes none unless its main package is covered too.
+	coveredPackages = corePackages + ",./test/sim/scenario"
+)
 
 // coverDir returns a directory for the counters of one run, and a function that moves them to those of all runs. Runs
 // cannot share a directory, because the files are named for the pid and the time, which are the same in each.
@@ -43,7 +48,8 @@ func (p *program) coverDir() (dir string, collect func(), err error) {
 func (p *program) printCoverage(ctx context.Context, w io.Writer) error {
 	counters := filepath.Join(p.dir, "cover")
 	defer os.RemoveAll(counters)
-	out, err := goCommand(ctx, p.root, "tool", "covdata", "func", "-i", counters)
+	out, err := goCommand(ctx, p.root, "tool", "covdata", "func", "-i", counters,
+		"-pkg", strings.ReplaceAll(corePackages, "./", modulePrefix))
 	if err != nil {
 		return err
 	}
@@ -51,11 +57,11 @@ func (p *program) printCoverage(ctx context.Context, w io.Writer) error {
 	last := ""
 	for line := range strings.Lines(string(out)) {
 		fields := strings.Fields(line) // FILE:LINE: FUNCTION PERCENT
-		file, _, _ := strings.Cut(strings.TrimPrefix(fields[0], "github.com/tierq/tierq/"), ":")
+		file, _, _ := strings.Cut(strings.TrimPrefix(fields[0], modulePrefix), ":")
 		switch {
 		case file == "total":
 			fmt.Fprintf(w, "\nthe runs have reached %s of the statements of these packages\n", fields[2])
-		case fields[2] != "0.0%" || strings.HasPrefix(file, "test/"):
+		case fields[2] != "0.0%":
 		case file != last:
 			fmt.Fprintf(w, "\n  %s: %s", file, fields[1])
 			last = file
