@@ -74,14 +74,37 @@ type Delivery struct {
 	needless bool // it came although the ack of the one before it had been answered OK
 
 	firstHanded time.Time // when the home of its epoch first handed the message out; zero if not known
+	askedAt     time.Time // when somebody began to settle it
 	lateAck     time.Time // when its ack was answered OK, if that ack had the option late
 }
 
-// crosses says whether a new home had handed d out before it confirmed the late ack of an earlier delivery. A consumer
-// can look at d after that answer. Only the first delivery of an epoch has the home's own time to prove this.
-func (d Delivery) crosses(acked Delivery, all []Delivery) bool {
-	first := !slices.ContainsFunc(all, func(other Delivery) bool { return other.epoch == d.epoch })
-	return first && d.epoch > acked.epoch && !d.firstHanded.IsZero() && d.firstHanded.Before(acked.lateAck)
+// crossesLocked says whether a new home had handed d out before it confirmed the late ack of an earlier delivery of e.
+// A consumer can look at d after that answer, because d waits in its prefetch buffer.
+//
+// The first delivery of an epoch carries the home's own time. A retry does not, but the home numbers its leases in
+// order, so a retry was handed out no earlier than any delivery with a lower number.
+func (a *Account) crossesLocked(d, acked Delivery, e *entry) bool {
+	if d.epoch <= acked.epoch || d.firstHanded.IsZero() || !d.firstHanded.Before(acked.lateAck) {
+		return false
+	}
+	if !slices.ContainsFunc(e.delivered, func(other Delivery) bool { return other.epoch == d.epoch }) {
+		return true
+	}
+	if d.lease == 0 {
+		return false
+	}
+	provesLater := func(other Delivery) bool {
+		return other.epoch == d.epoch && other.lease < d.lease && !other.firstHanded.Before(acked.lateAck)
+	}
+	for _, other := range a.entries {
+		if other.address>>addressBits == e.address>>addressBits && slices.ContainsFunc(other.delivered, provesLater) {
+			return false
+		}
+	}
+	// A retry also follows the nack of the attempt before it.
+	return !slices.ContainsFunc(e.delivered, func(other Delivery) bool {
+		return other.epoch == d.epoch && other.askedAt.After(acked.lateAck) && time.Now().Before(other.until)
+	})
 }
 
 // overtakenBy says whether a consumer that looks at d now has had it since before the other delivery was made: it is of
@@ -204,8 +227,11 @@ func (a *Account) Received(d *client.Delivery, leasedAt time.Time) Turn {
 		lease: rig.LeaseOf(d.Receipt), round: d.Round, until: leasedAt.Add(d.Lease), firstHanded: d.FirstDelivered})
 }
 
+// addressBits is the width of an address in a place.
+const addressBits = 48
+
 // place makes an address unique among the partitions of a queue.
-func place(partition uint32, address uint64) uint64 { return uint64(partition)<<48 | address }
+func place(partition uint32, address uint64) uint64 { return uint64(partition)<<addressBits | address }
 
 // Got notes a delivery by its body and address. The address is 0 if it is not known.
 func (a *Account) Got(body []byte, address uint64, now Delivery) Turn {
@@ -228,11 +254,11 @@ func (a *Account) Got(body []byte, address uint64, now Delivery) Turn {
 	}
 	if n := len(e.delivered); n > 0 {
 		before := e.delivered[n-1]
-		now.needless = before.end == Acked && !now.overtakenBy(before) && !now.crosses(before, e.delivered)
+		now.needless = before.end == Acked && !now.overtakenBy(before) && !a.crossesLocked(now, before, e)
 	}
 	least := uint32(1)
 	for _, before := range e.delivered {
-		if now.overtakenBy(before) || now.crosses(before, e.delivered) ||
+		if now.overtakenBy(before) || a.crossesLocked(now, before, e) ||
 			before.round < now.round && before.end != Acked {
 			continue
 		}
@@ -267,7 +293,8 @@ func (a *Account) Settling(n Turn) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.entries[n.id].delivered[n.nth].asked = true
+	d := &a.entries[n.id].delivered[n.nth]
+	d.asked, d.askedAt = true, time.Now()
 }
 
 // Settled notes how the settling of a delivery has ended. The consumer has asked for the ending want.

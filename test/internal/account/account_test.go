@@ -25,6 +25,23 @@ func TestAccountFindsBreaches(t *testing.T) {
 	handed := func(a *Account, offset time.Duration) Turn {
 		return a.Got(body, 7, Delivery{attempt: 1, epoch: 2, firstHanded: time.Now().Add(offset)})
 	}
+	// leased is such a delivery with the number of its lease.
+	leased := func(a *Account, body []byte, address, lease uint64, offset time.Duration) Turn {
+		return a.Got(body, address, Delivery{epoch: 2, lease: lease, firstHanded: time.Now().Add(offset),
+			until: time.Now().Add(time.Hour)})
+	}
+	// retried has a new home's first attempt nacked, the old home's delivery acked late, and then the retry with lease 5.
+	// Before the retry, another message is seen with the given lease, which was handed out after the ack.
+	retried := func(a *Account, otherLease uint64) {
+		old, first := under(a, 1), leased(a, body, 7, 1, -time.Minute)
+		a.Settling(first)
+		a.SettledByConsume(first, Nacked, nil)
+		a.SettledByConsume(old, Acked, nil)
+		other := BodyOf(2, nil)
+		a.entries[2] = &entry{body: other}
+		leased(a, other, 8, otherLease, time.Minute)
+		leased(a, body, 7, 5, -time.Minute)
+	}
 	none := &code.Error{Code: code.StaleOwner, Effect: code.EffectNone}
 	for name, tc := range map[string]struct {
 		do   func(a *Account)
@@ -69,6 +86,15 @@ func TestAccountFindsBreaches(t *testing.T) {
 			a.SettledByConsume(under(a, 1), Acked, nil)
 			handed(a, -time.Minute)
 			handed(a, -time.Minute)
+		}, "received again after its ack"},
+		"good when a late ack crosses a retry": {func(a *Account) { retried(a, 6) }, ""},
+		"retried after a late ack":             {func(a *Account) { retried(a, 4) }, "received again after its ack"},
+		"nacked and retried after a late ack": {func(a *Account) {
+			old, first := under(a, 1), leased(a, body, 7, 1, -time.Minute)
+			a.SettledByConsume(old, Acked, nil)
+			a.entries[1].delivered[0].lateAck = time.Now().Add(-time.Second)
+			a.Settling(first)
+			leased(a, body, 7, 2, -time.Minute)
 		}, "received again after its ack"},
 		"a delivery crosses an ack that is not late": {func(a *Account) {
 			a.Settled(under(a, 1), Acked, nil)
