@@ -31,7 +31,7 @@ func scenarios() map[string]func(*run) {
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }
 	}
-	for _, set := range []map[string]func(*run){stories, grayStories, bootClockStories, standbyStories} {
+	for _, set := range []map[string]func(*run){stories, grayStories, bootClockStories, standbyStories, tokenStories} {
 		for name, story := range set {
 			all["story/"+name] = story
 		}
