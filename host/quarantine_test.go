@@ -69,7 +69,8 @@ func testQuarantineLastsUntilTheHeal(t *testing.T) {
 	l := startLagging(f, 2)
 	wrong, sound := l.writer.HostID(), l.follower
 	require.Equal(t, code.NotReplica, f.refusedCode(l.writer.Quarantine(l.shard, l.id(sound), 7, "", true)))
-	require.Equal(t, code.NotReplica, f.refusedCode(l.writer.Quarantine(catalog.ShardID, queue.ReplicaID(sound), 7, "", true)))
+	require.Equal(t, code.NotReplica,
+		f.refusedCode(l.writer.Quarantine(catalog.ShardID, queue.ReplicaID(sound), 7, "", true)))
 
 	// The disk takes no mark at first.
 	dataDir := l.writer.cfg.DataDir

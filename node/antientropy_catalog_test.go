@@ -129,7 +129,8 @@ func keptCatalogs(t *testing.T, n *Node) (kept [][]byte) {
 // Nobody asks for the comparison, nothing changes the catalog, and the wrong replica leads.
 func TestAWrongCatalogIsFoundAndHealedUnasked(t *testing.T) {
 	fleettest.Run(t, func(t *testing.T) {
-		f := openCatalogFleet(t, layoutOf{full: 3, config: func(c *Config) { c.AntiEntropy.Interval = 4 * time.Second }})
+		f := openCatalogFleet(t, layoutOf{full: 3,
+			config: func(c *Config) { c.AntiEntropy.Interval = 4 * time.Second }})
 		wrong := f.catalogLeader()
 		sound := f.another(wrong)
 		f.flip(wrong)

@@ -294,7 +294,8 @@ type anyCall struct {
 
 // closedCalls are an operator's, show raw records, or read the hidden dead-letter queue.
 var closedCalls = regexp.MustCompile(`\.(Fleet|Snapshot|Access|Replication)Service\.|BenchPropose|(Begin|Await)Check|` +
-	`ReleaseReplica|ListCatchUps|ChangeFleetLayout|PauseRepair|SetStandby|HoldLetters|RecordBackup|ShardDiff|MovedLetters|` +
+	`ReleaseReplica|ListCatchUps|ChangeFleetLayout|PauseRepair|SetStandby|` +
+	`HoldLetters|RecordBackup|ShardDiff|MovedLetters|` +
 	`StartRedrive`)
 
 func everyCall(t *testing.T, receipt, handle string) (calls []anyCall) {

@@ -29,7 +29,8 @@ type AuditOptions struct {
 	SnapshotHold time.Duration
 	// ReadBytesPerSecond bounds all reads of the Auditor together. Defaults to 32 MiB.
 	ReadBytesPerSecond int64
-	// InMemory says that a state can change without an entry. It is then compared in each Interval, at a new checkpoint.
+	// InMemory says that a state can change without an entry. It is then compared in each Interval, at a new
+	// checkpoint.
 	InMemory bool
 	// ManualHeal keeps every round from granting a heal to a replica of this host.
 	ManualHeal bool

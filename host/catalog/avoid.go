@@ -111,5 +111,6 @@ func (a avoided) mayElect(hosts []candidate) *refusal {
 		return nil
 	}
 	return refuse(code.Unavailable, "a new partition needs %d of its %d hosts, and the fleet does not reach %s: "+
-		"start a missing host (`tierq doctor`), and repeat the call", len(hosts)/2+1, len(hosts), strings.Join(down, ", "))
+		"start a missing host (`tierq doctor`), and repeat the call",
+		len(hosts)/2+1, len(hosts), strings.Join(down, ", "))
 }

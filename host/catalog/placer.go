@@ -274,7 +274,8 @@ func (pl *placer) choose(s vacancy, m *Planned) {
 }
 
 func (pl *placer) whyNoHost(s vacancy, fromHost uint64) string {
-	others := slices.DeleteFunc(slices.Clone(pl.hosts), func(h Host) bool { return h.Role != s.role || h.ID == fromHost })
+	others := slices.DeleteFunc(slices.Clone(pl.hosts),
+		func(h Host) bool { return h.Role != s.role || h.ID == fromHost })
 	for _, h := range slices.Backward(others) {
 		if pl.rate(s, h).obstacle == lacksRoom {
 			return fmt.Sprintf("host %d has no room for twice the partition's size: add space, or a host", h.ID)
@@ -288,7 +289,8 @@ func (pl *placer) whyNoHost(s vacancy, fromHost uint64) string {
 	if slices.ContainsFunc(s.Seats(), func(r Replica) bool { return r.HostID == only }) {
 		return fmt.Sprintf("host %d holds a replica of the shard: let another %v host join", only, s.role)
 	}
-	if refused := pl.d.mayTake(pl.load, s.Placement, Replica{ID: s.leaves, Birth: birthOn(s.role)}, only); refused != nil {
+	leaver := Replica{ID: s.leaves, Birth: birthOn(s.role)}
+	if refused := pl.d.mayTake(pl.load, s.Placement, leaver, only); refused != nil {
 		return refused.detail
 	}
 	return fmt.Sprintf("host %d is not heard of", only)
@@ -300,9 +302,11 @@ func (d *data) mayTake(load map[uint64]int, p Placement, from Replica, hostID ui
 	if !ok {
 		return unknownHost(hostID)
 	}
-	switch found, other := d.obstacle(load, vacancy{Placement: p, role: roleOf(from.Birth), leaves: from.ID}, h); found {
+	place := vacancy{Placement: p, role: roleOf(from.Birth), leaves: from.ID}
+	switch found, other := d.obstacle(load, place, h); found {
 	case hasOtherRole:
-		return refuse(code.InvalidArgument, "host %d is a %v host, which cannot take the place of replica %d of shard %d",
+		return refuse(code.InvalidArgument,
+			"host %d is a %v host, which cannot take the place of replica %d of shard %d",
 			hostID, h.Role, from.ID, p.Shard)
 	case isNotActive:
 		return refuse(code.NoPlacement, "host %d is %v", hostID, d.hostStates[hostID])
@@ -310,7 +314,8 @@ func (d *data) mayTake(load map[uint64]int, p Placement, from Replica, hostID ui
 		return refuse(code.NoPlacement, "host %d has, or had, a replica of shard %d whose data are not removed yet",
 			hostID, p.Shard)
 	case sharesDomain:
-		return refuse(code.NoPlacement, "host %d is in one failure domain with host %d, which has a replica of shard %d",
+		return refuse(code.NoPlacement,
+			"host %d is in one failure domain with host %d, which has a replica of shard %d",
 			hostID, other, p.Shard)
 	case hasTooMany:
 		return refuse(code.NoPlacement, "host %d has %d replicas", hostID, d.maxLoad())

@@ -146,7 +146,8 @@ func (v *View) EvacuationOf(shards []uint64, h Health) []Planned {
 // replica from its repair.
 func (v *View) evacuateAny(pl *placer, p Placement) (first Planned) {
 	leavers := slices.DeleteFunc(p.Seats(), func(r Replica) bool { return v.d.whyLeave(r) == "" })
-	slices.SortStableFunc(leavers, func(a, b Replica) int { return urgency(v.d.whyLeave(a)) - urgency(v.d.whyLeave(b)) })
+	slices.SortStableFunc(leavers,
+		func(a, b Replica) int { return urgency(v.d.whyLeave(a)) - urgency(v.d.whyLeave(b)) })
 	for i, r := range leavers {
 		m := v.evacuate(pl, p, r, v.d.whyLeave(r))
 		if m.Possible() {

@@ -254,7 +254,8 @@ func (s *State) reportMove(c *MoveReport) (bool, *refusal) {
 		}
 		if p.Rebuilds(m) {
 			to, _ := p.Replica(m.To)
-			if repaired := s.d.reached(LevelMessageMoves) && s.d.repairs[to.HostID].Due; to.State != ReplicaLost && !repaired {
+			repaired := s.d.reached(LevelMessageMoves) && s.d.repairs[to.HostID].Due
+			if to.State != ReplicaLost && !repaired {
 				return false, refuse(code.MutationFenced, "replica %d of shard %d is not lost, and the one before it is gone", m.To, c.Shard)
 			}
 			s.forfeit(m)

@@ -3,8 +3,8 @@ package catalog
 import "github.com/tierq/tierq/queue/code"
 
 // UnlessRevoked applies a *CreateAccessToken, a *CreateJoinToken or a *PutTenant only if View.Revocations is still
-// Seen, and is otherwise refused with MutationFenced. A proposal that has waited on a stalled host can be committed long
-// after its repetition has been answered. Without this fence it would bring back a token that was revoked or used
+// Seen, and is otherwise refused with MutationFenced. A proposal that has waited on a stalled host can be committed
+// long after its repetition has been answered. Without this fence it would bring back a token that was revoked or used
 // meanwhile, or a deleted tenant. The command needs LevelMessageMoves.
 type UnlessRevoked struct {
 	Seen    uint64

@@ -276,8 +276,8 @@ var problems = [problemCount]description{
 		check: "size", result: Warn,
 		one:  "the fleet has more hosts than are supported",
 		many: "{n} fleets have more hosts than are supported",
-		remedy: "Move queues to a second fleet, or use fewer and larger hosts. `tierq host list` shows what each host " +
-			"holds.",
+		remedy: "Move queues to a second fleet, or use fewer and larger hosts. " +
+			"`tierq host list` shows what each host holds.",
 	},
 	quarantineWaits: {
 		check: "standing", result: Fail, perReplica: true,

@@ -78,7 +78,8 @@ func adviseOnAWrongCatalog(a *advising) {
 	second := func(standing string, heal bool) func(*examined) {
 		return func(r *examined) { r.status.Hosts[1].CatalogStanding, r.status.Hosts[1].CatalogHeal = standing, heal }
 	}
-	a.looksAtStaged(stagedLook{"catalogQuarantineHeals: host list, wrongAdvice: host list", second("quarantined", true)})
+	a.looksAtStaged(stagedLook{"catalogQuarantineHeals: host list, wrongAdvice: host list",
+		second("quarantined", true)})
 	a.looksAtStaged(stagedLook{"fleetTooLarge: host list", func(r *examined) {
 		r.status.UnjoinedHosts = slices.Repeat([]uint64{4}, doctor.SupportedHosts)
 	}})

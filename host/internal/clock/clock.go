@@ -21,8 +21,8 @@ const (
 	wallStep = time.Hour
 	// skewedReads is how often the wall clock is read while it is refused or disputed.
 	skewedReads = time.Second
-	// noticedStep is the step of the wall clock that is compared at once. After a correction of the clock, the delays of
-	// new messages would otherwise count from the wrong time until the next reading.
+	// noticedStep is the step of the wall clock that is compared at once. After a correction of the clock, the delays
+	// of new messages would otherwise count from the wrong time until the next reading.
 	noticedStep = 100 * time.Millisecond
 )
 

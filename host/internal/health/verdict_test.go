@@ -48,7 +48,8 @@ func TestVerdictsEqualThoseOfThePlainRules(t *testing.T) {
 				},
 			}
 			changes[rapid.IntRange(0, len(changes)-1).Draw(t, "change")]()
-			fleet := slices.DeleteFunc(slices.Clone(all[:]), func(s Signals) bool { return !member[s.Host] || s.Host == self })
+			fleet := slices.DeleteFunc(slices.Clone(all[:]),
+				func(s Signals) bool { return !member[s.Host] || s.Host == self })
 			fleet = append(fleet, all[self])
 			for range rapid.IntRange(0, 4).Draw(t, "rounds") {
 				now += span.Draw(t, "step")

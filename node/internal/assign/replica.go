@@ -23,7 +23,8 @@ const (
 	Lagging
 	// Sick: the replica serves, but its host is slow or cut off, or its link with the leader is slow.
 	Sick
-	// Standby: the replica is on a standby host, and is not sick. It keeps work only while no other replica can take it.
+	// Standby: the replica is on a standby host, and is not sick. It keeps work only while no other replica can take
+	// it.
 	Standby
 	// Recovering: the host was sick a short time ago. The replica gets work only if no replica is fit.
 	Recovering

@@ -86,8 +86,9 @@ func (l *Leaders) leaderPlan(v *catalog.View) []leaderMove {
 		p, _ := v.Placement(shard)
 		var hosts []uint64
 		for _, r := range p.Replicas {
-			if r.Birth != catalog.BirthWitness && r.State == catalog.ReplicaStarted && r.Votes() && !v.Standby(r.HostID) &&
-				v.HostState(r.HostID) == catalog.HostActive && l.Fitness(r.HostID, shard) == assign.Fit {
+			if r.Birth != catalog.BirthWitness && r.State == catalog.ReplicaStarted && r.Votes() &&
+				!v.Standby(r.HostID) && v.HostState(r.HostID) == catalog.HostActive &&
+				l.Fitness(r.HostID, shard) == assign.Fit {
 				hosts = append(hosts, r.HostID)
 			}
 		}

@@ -74,7 +74,8 @@ func (hs *Hosts) diskNotes(v *catalog.View, plan []catalog.Planned) (notes []str
 		if state == tierqv1.DiskLow {
 			note = fmt.Sprintf("host %d gets no replicas, because its disk is nearly full", h.ID)
 		}
-		relieved := leaving[h.ID] || slices.ContainsFunc(plan, func(m catalog.Planned) bool { return m.FromHost == h.ID })
+		relieved := leaving[h.ID] ||
+			slices.ContainsFunc(plan, func(m catalog.Planned) bool { return m.FromHost == h.ID })
 		if !relieved && load[h.ID] > 0 {
 			note += "; no further move would free space on it: add space or a host"
 		}

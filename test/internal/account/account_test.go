@@ -30,8 +30,8 @@ func TestAccountFindsBreaches(t *testing.T) {
 		return a.Got(body, address, Delivery{epoch: 2, lease: lease, firstHanded: time.Now().Add(offset),
 			until: time.Now().Add(time.Hour)})
 	}
-	// retried has a new home's first attempt nacked, the old home's delivery acked late, and then the retry with lease 5.
-	// Before the retry, another message is seen with the given lease, which was handed out after the ack.
+	// retried has a new home's first attempt nacked, the old home's delivery acked late, and then the retry with lease
+	// 5. Before the retry, another message is seen with the given lease, which was handed out after the ack.
 	retried := func(a *Account, otherLease uint64) {
 		old, first := under(a, 1), leased(a, body, 7, 1, -time.Minute)
 		a.Settling(first)

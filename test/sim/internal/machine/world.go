@@ -80,7 +80,8 @@ func Run(seed uint64, main func(*World)) {
 		go main(w)
 		interval := time.Second
 		for last := uint64(0); ; {
-			if interval == time.Second && simSteps()-last > stepsPerCollection || interval < time.Second && heapHasGrown() {
+			if interval == time.Second && simSteps()-last > stepsPerCollection ||
+				interval < time.Second && heapHasGrown() {
 				synctest.Wait()
 				collect <- struct{}{}
 				<-collect
