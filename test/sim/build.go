@@ -43,8 +43,6 @@ func build(ctx context.Context, o options) (*program, error) {
 	const settings = "host/internal/engine/settings.go"
 	if err := files.Apply(p.root, []overlay.Edit{embedded,
 		{File: settings, Old: `"SendQueueLength", 2048, 8192}`, New: `"SendQueueLength", 2048, sendQueueLength}`},
-		// A killed host stays on the process's list of hosts, perhaps with a lock held. All hosts have one fleet.
-		{File: "host/internal/engine/metrics.go", Old: "if !openHosts.oneFleet(e.host) {", New: "if false {"},
 		{File: settings, Old: "var softMu ", New: "var sendQueueLength uint64 = 8192\n\nvar softMu "},
 	}); err != nil {
 		return nil, err

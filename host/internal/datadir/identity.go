@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
@@ -20,15 +21,19 @@ const identityVersion = 1
 // Identity says to which host and fleet a data directory belongs. The zero value knows no fleet. Safe for concurrent
 // use.
 type Identity struct {
+	// mu orders the writers, and is held during their fsync. Readers take no lock, because the metrics page reads the
+	// identity and must answer while a disk hangs.
 	mu     sync.Mutex
 	dir    string
-	record identityRecord
+	record atomic.Pointer[identityRecord]
 }
 
 // ReadIdentity returns the identity of a directory that has one. It changes nothing.
 func ReadIdentity(dir string) (*Identity, error) {
 	record, err := readIdentity(dir)
-	return &Identity{dir: dir, record: record}, err
+	i := &Identity{dir: dir}
+	i.record.Store(&record)
+	return i, err
 }
 
 // Open reads the identity of a directory, or writes that of a new directory. It refuses another host's directory.
@@ -54,7 +59,8 @@ func (i *Identity) Open(dir string, hostID uint64, role catalog.HostRole) error 
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.dir, i.record = dir, id
+	i.dir = dir
+	i.record.Store(&id)
 	return nil
 }
 
@@ -72,9 +78,10 @@ func checkUnused(dir string) error {
 }
 
 func (i *Identity) get() identityRecord {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.record
+	if record := i.record.Load(); record != nil {
+		return *record
+	}
+	return identityRecord{}
 }
 
 // HostID returns the id of the directory's host.
@@ -102,7 +109,7 @@ func (i *Identity) Members() (members []catalog.Replica) {
 func (i *Identity) SetFleet(fleet string, members []catalog.Replica) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	next := i.record
+	next := i.get()
 	next.Fleet, next.Catalog = fleet, nil
 	for _, r := range members {
 		next.Catalog = append(next.Catalog,
@@ -111,7 +118,7 @@ func (i *Identity) SetFleet(fleet string, members []catalog.Replica) error {
 	if err := writeIdentity(i.dir, next); err != nil {
 		return err
 	}
-	i.record = next
+	i.record.Store(&next)
 	return nil
 }
 
