@@ -167,9 +167,9 @@ func (hs *Hosts) RebuildReplica(ctx context.Context, shard, hostID uint64) error
 
 // MoveLeader implements api.Hosts.
 func (hs *Hosts) MoveLeader(ctx context.Context, shard, toHost uint64) error {
-	p, ok := hs.View().Placement(shard)
-	if !ok || p.Deleted {
-		return code.New(code.UnknownPartition, "shard %d is not in the catalog", shard)
+	p, err := hs.placementWith(ctx, shard, toHost)
+	if err != nil {
+		return err
 	}
 	if err := hs.refuseWithheld(toHost, shard); err != nil {
 		return err
@@ -191,6 +191,23 @@ func (hs *Hosts) MoveLeader(ctx context.Context, shard, toHost uint64) error {
 		return hs.confirmLead(ctx, shard)
 	}
 	return hs.raft.HandOver(ctx, shard, to.ID)
+}
+
+// placementWith finds a shard's placement in the local view. That view may be late, so it asks the catalog
+// linearizably if the view lacks the shard, or the shard's replica on the host.
+func (hs *Hosts) placementWith(ctx context.Context, shard, hostID uint64) (catalog.Placement, error) {
+	p, ok := hs.View().Placement(shard)
+	if _, held := p.OnHost(hostID); !held {
+		v, err := hs.raft.ReadCatalog(ctx)
+		if err != nil {
+			return p, err
+		}
+		p, ok = v.Placement(shard)
+	}
+	if !ok || p.Deleted {
+		return p, code.New(code.UnknownPartition, "shard %d is not in the catalog", shard)
+	}
+	return p, nil
 }
 
 // confirmLead asks a quorum whether this host leads a shard. What a host knows of the leader may be late, and of a cold

@@ -3,11 +3,13 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/test/sim/internal/disk"
 )
 
@@ -75,6 +77,47 @@ var stories = map[string]func(*run){
 		u.start(u.hosts...)
 		time.Sleep(5 * sec)
 		u.addQueue(u.plainWorkload())
+		u.verify()
+	},
+
+	// A host's disk hangs while the host records its fleet. The hosts of a process read each other's identity
+	// for their metrics, which must still be served.
+	"scrape-while-forming": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
+		h := u.hosts[2]
+		h.OnSync = func(path string) {
+			if strings.Contains(path, "identity") && u.outcome.Counts["total: leaders"] > 0 {
+				h.Drive.Hung, h.OnSync = true, nil
+			}
+		}
+		u.start(u.hosts...)
+		time.Sleep(5 * sec)
+		if !h.Drive.Hung {
+			u.fail("story: %v has not written its identity", h)
+		}
+		u.checkMetrics(u.hosts[0])
+		u.mendDisk(h)
+		u.addQueue(u.plainWorkload())
+		u.verify()
+	},
+
+	// A host that has not heard of a new queue is asked to move that queue's leader.
+	"move-leader-at-a-late-host": func(r *run) {
+		u, _ := withMessages(r, plainSettings("FFF", disk.Ordered))
+		late := u.hosts[2]
+		u.working.Go(func() { u.isolate(late, 20*sec) })
+		time.Sleep(5 * sec)
+		q := u.awaitQueue(u.plainWorkload())
+		u.must(attempt(recoveryTime, func(ctx context.Context) error {
+			p, err := u.anyPartition(ctx, q)
+			if err != nil {
+				return err
+			}
+			if err := u.clientOf(late).MoveLeader(ctx, p.Shard, u.hosts[1].id); code.Is(err, code.UnknownPartition) {
+				return err
+			}
+			return nil
+		}), "move the leader")
 		u.verify()
 	},
 

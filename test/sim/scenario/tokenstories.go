@@ -48,13 +48,6 @@ var tokenStories = map[string]func(*run){
 	},
 }
 
-// clientOf returns a client that calls only h.
-func (f *fleet) clientOf(h *host) *client.Client {
-	c, err := client.New(client.Options{Addrs: []string{h.address(apiPort)}, Forward: true, Logger: f.logger()})
-	f.must(err, "make a client")
-	return c
-}
-
 func (f *fleet) createToken(c *client.Client) (id uint64) {
 	f.must(attempt(recoveryTime, func(ctx context.Context) error {
 		r, err := c.CreateToken(ctx, &tierqv1.Token{Tenant: "default", Roles: []string{"produce"}})

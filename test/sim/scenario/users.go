@@ -47,6 +47,13 @@ func (f *fleet) newClient(tenant string) *client.Client {
 	return c
 }
 
+// clientOf returns a client that calls only h.
+func (f *fleet) clientOf(h *host) *client.Client {
+	c, err := client.New(client.Options{Addrs: []string{h.address(apiPort)}, Forward: true, Logger: f.logger()})
+	f.must(err, "make a client")
+	return c
+}
+
 // inTenant creates a tenant, and makes it that of the users.
 func (u *users) inTenant(name string) {
 	u.within(createTime, "recovery: no tenant can be created", func(ctx context.Context) error {
