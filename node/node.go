@@ -307,6 +307,7 @@ func (n *Node) serve(ls Listeners) {
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
+			Works:     n.member.Works,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
 			Monitor: n.monitor, Credentials: n.access.Credentials, SetLabels: n.setLabels, Warn: n.warnOfDefaultGroup,

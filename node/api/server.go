@@ -152,6 +152,8 @@ type Options struct {
 	ForwardConsumers bool
 	// Unnamed reports whether a full host has no address for clients, which acts as ForwardConsumers; it may be nil.
 	Unnamed func() bool
+	// Works reports whether a host is alive and not stalled; nil takes every host for working.
+	Works func(host uint64) bool
 	// Level keeps calls from being forwarded to a host that is too old for them; nil takes every host for new enough.
 	Level LevelFunc
 	// SetLabels serves a ConfigureQueue with new labels; nil refuses such a call.
@@ -195,7 +197,7 @@ func NewServer(o Options) *Server {
 
 func newRouter(o Options) *route.Router {
 	r := &route.Router{
-		Peer: o.Forward, PlaceOf: placeOf, OnForward: o.OnForward, Unnamed: o.Unnamed,
+		Peer: o.Forward, PlaceOf: placeOf, OnForward: o.OnForward, Unnamed: o.Unnamed, Works: o.Works,
 		Self: sync.OnceValue(func() uint64 { return o.Backend.Fleet().Self }), // Fleet reads every host and link.
 		Partitions: func(ctx context.Context, queue string) int {
 			n, _ := o.Backend.PartitionCount(ctx, queue)

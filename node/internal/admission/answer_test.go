@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +63,34 @@ func TestLongPollHoldsNothing(t *testing.T) {
 	require.Empty(t, g.answers.Usage())
 }
 
+func TestRequestToAHostThatIsDownHoldsNothing(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		g := smallGate()
+		var down atomic.Bool
+		ask := func() *Remote {
+			a := AnswerOf(g.WithAnswer(t.Context(), Caller{Tenant: "t", Queue: "q"}))
+			r, err := a.Ask(t.Context(), 4<<20, time.Now(), nil, down.Load)
+			require.NoError(t, err)
+			return r
+		}
+		early := ask()
+		time.Sleep(time.Second)
+		require.NotEmpty(t, g.answers.Usage(), "a slow host may still send all that it was asked for")
+
+		down.Store(true)
+		time.Sleep(2 * pollReserved)
+		require.Empty(t, g.answers.Usage())
+		late := ask()
+		require.Empty(t, g.answers.Usage())
+		require.Equal(t, g.leastBatch(), late.MaxBytes)
+
+		early.Done(0, 0)
+		late.Done(0, 0)
+		require.Empty(t, g.answers.Usage())
+		require.Empty(t, g.remote.queues)
+	})
+}
+
 func TestPollsOfOtherHostsEndWhenTheirQueueIsShort(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		g := smallGate()
@@ -70,7 +99,7 @@ func TestPollsOfOtherHostsEndWhenTheirQueueIsShort(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		for range 100 {
 			a := AnswerOf(g.WithAnswer(ctx, Caller{Tenant: "t", Queue: "q"}))
-			r, err := a.Ask(ctx, 4<<20, time.Now(), func() { stopped++ })
+			r, err := a.Ask(ctx, 4<<20, time.Now(), func() { stopped++ }, func() bool { return false })
 			require.NoError(t, err)
 			polls, asked = append(polls, r), asked+r.MaxBytes
 		}

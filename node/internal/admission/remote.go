@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/node/internal/budget"
@@ -36,6 +37,7 @@ type Remote struct {
 	answer  *Answer
 	queue   *remoteQueue
 	release func() // returns the reserved room, once
+	done    atomic.Bool
 }
 
 // Ask finds room for up to maxBytes from another host, and may wait until end for it. The error is a BACKPRESSURE
@@ -43,14 +45,21 @@ type Remote struct {
 //
 // A request that does not wait for messages reserves its room. A long poll would hold that room for seconds, so it asks
 // for little, and stop is called to end the poll once its queue is short of room. stop is nil for other requests.
-func (a *Answer) Ask(ctx context.Context, maxBytes int, end time.Time, stop context.CancelFunc) (*Remote, error) {
+//
+// down says whether the other host is silent or stalled. A request to such a host lasts until its timeout, and a few of
+// them would hold all the room of their tenant. So a request holds no room while its host is down.
+func (a *Answer) Ask(ctx context.Context, maxBytes int, end time.Time, stop context.CancelFunc,
+	down func() bool) (*Remote, error) {
 	all, p := &a.gate.remote, &a.gate.answers
 	r := &Remote{answer: a, release: func() {}}
 	message, polls := all.enter(r)
 	free := p.Free(a.key)
-	if stop != nil && !p.IsShort(a.key) {
+	switch {
+	case down():
+		r.MaxBytes = min(maxBytes, a.gate.leastBatch())
+	case stop != nil && !p.IsShort(a.key):
 		r.MaxBytes = min(maxBytes, max(free/batchShare/(polls+1), a.gate.leastBatch()))
-	} else {
+	default:
 		r.MaxBytes = min(maxBytes, max(free/batchShare, a.gate.leastBatch()))
 		bytes := min(max(r.MaxBytes, message), p.Share())
 		if !p.TryTake(a.key, bytes) && !a.await(ctx, bytes, end) {
@@ -58,9 +67,7 @@ func (a *Answer) Ask(ctx context.Context, maxBytes int, end time.Time, stop cont
 			return nil, p.refusal(ctx)
 		}
 		r.release = sync.OnceFunc(func() { p.Return(a.key, bytes) })
-		if stop != nil {
-			time.AfterFunc(pollReserved, r.release)
-		}
+		r.releaseWhen(func() bool { return stop != nil || down() })
 	}
 	if stop != nil {
 		all.mu.Lock()
@@ -68,6 +75,19 @@ func (a *Answer) Ask(ctx context.Context, maxBytes int, end time.Time, stop cont
 		all.mu.Unlock()
 	}
 	return r, nil
+}
+
+// releaseWhen returns the reserved room as soon as due says so. It asks after each pollReserved, until Done.
+func (r *Remote) releaseWhen(due func() bool) {
+	time.AfterFunc(pollReserved, func() {
+		switch {
+		case r.done.Load():
+		case due():
+			r.release()
+		default:
+			r.releaseWhen(due)
+		}
+	})
 }
 
 // Done charges what the other host has sent: so many bytes, of which its first message has first.
@@ -81,6 +101,7 @@ func (r *Remote) Done(bytes, first int) {
 		}
 		a.mu.Unlock()
 	}
+	r.done.Store(true)
 	r.release()
 	a.gate.remote.leave(r, first, bytes > callBytes && p.IsShort(a.key))
 }

@@ -87,7 +87,7 @@ func hostToAsk(replicas []partition.Replica, leader, self uint64, alive func(hos
 }
 
 // Homes returns the host of a group's home in each shard. For a shard that this host does not serve, Homes returns the
-// hosts of all full replicas.
+// hosts of the full replicas. It leaves out those that are silent or stalled, unless all are.
 func (m *Member) Homes(shards []uint64, group string) (hosts []uint64) {
 	for _, shard := range shards {
 		if part, err := m.Partition(shard); err == nil {
@@ -98,9 +98,16 @@ func (m *Member) Homes(shards []uint64, group string) (hosts []uint64) {
 			hosts = append(hosts, home)
 			continue
 		}
+		var all, working []uint64
 		for _, r := range m.FullReplicas(shard) {
-			hosts = append(hosts, r.Host)
+			if all = append(all, r.Host); m.Works(r.Host) {
+				working = append(working, r.Host)
+			}
 		}
+		if len(working) == 0 {
+			working = all
+		}
+		hosts = append(hosts, working...)
 	}
 	return hosts
 }

@@ -235,7 +235,8 @@ func (g *gathering) askRemote(ctx context.Context, stop context.CancelFunc, host
 	if m.GetWaitMs() == 0 {
 		stop = nil
 	}
-	remote, err := answer.Ask(ctx, int(m.MaxBytes), g.end, stop)
+	down := func() bool { return g.router.Works != nil && !g.router.Works(host) }
+	remote, err := answer.Ask(ctx, int(m.MaxBytes), g.end, stop, down)
 	if err != nil {
 		return nil, err
 	}

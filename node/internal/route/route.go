@@ -37,6 +37,8 @@ type Router struct {
 	OnForward func()
 	// Unnamed reports whether a full host has no address for clients; it may be nil.
 	Unnamed func() bool
+	// Works reports whether a host is alive and not stalled; it may be nil.
+	Works func(host uint64) bool
 	// MayAsk refuses a request that a host is too old for; it may be nil.
 	MayAsk func(host uint64, m proto.Message) error
 

@@ -15,6 +15,7 @@ var largeScenarios = map[string]func(*run){
 	"fleet": largeFleet,
 
 	"story/repair-beside-dead-partitions": repairBesideDeadPartitions,
+	"story/forwarding-beside-dead-hosts":  forwardingBesideDeadHosts,
 	"story/new-queues-avoid-a-full-disk":  newQueuesAvoidAFullDisk,
 	"story/rebalance-skips-a-full-disk":   rebalanceSkipsAFullDisk,
 
@@ -83,7 +84,15 @@ func (d *damagedFleet) addSteadyQueues(n int) (queues []*queue) {
 // must not keep the others from their repair.
 func repairBesideDeadPartitions(r *run) {
 	d := steadyFleet(r, settings{shape: "FFFFFFF"}, 0, 28)
-	var pair []*host
+	pair := d.closestPair()
+	d.lose(pair...)
+	d.declareLost(pair...)
+	d.awaitRepaired()
+	d.verifySurvivors()
+}
+
+// closestPair returns the two hosts that share the most partitions.
+func (d *damagedFleet) closestPair() (pair []*host) {
 	most := 0
 	partitions := d.partitions()
 	for i, a := range d.hosts {
@@ -95,10 +104,7 @@ func repairBesideDeadPartitions(r *run) {
 		}
 	}
 	d.say("check", "%v share %d partitions", pair, most)
-	d.lose(pair...)
-	d.declareLost(pair...)
-	d.awaitRepaired()
-	d.verifySurvivors()
+	return pair
 }
 
 func newQueuesAvoidAFullDisk(r *run) {
