@@ -24,15 +24,16 @@ const (
 // with a read-only root has no such directory, so a witness that needs a snapshot would never catch up.
 type engineFS struct {
 	vfs.FS
-	memory vfs.FS
-	root   string   // the engine's directory, as an absolute path
-	synced sync.Map // the parents of replicas' directories that this process has synced; there are a few hundred
+	memory   vfs.FS
+	root     string   // the engine's directory, as an absolute path
+	hostname string   // the directory in root that has the snapshots
+	synced   sync.Map // the parents of replicas' directories that this process has synced; there are a few hundred
 }
 
-func newEngineFS(root string) *engineFS {
+func newEngineFS(root, hostname string) *engineFS {
 	memory := vfs.NewMem()
 	_ = memory.MkdirAll(memoryDir, 0o700) // cannot fail in an empty file system
-	return &engineFS{FS: vfs.Default, memory: memory, root: root}
+	return &engineFS{FS: vfs.Default, memory: memory, root: root, hostname: hostname}
 }
 
 func (fs *engineFS) holder(path string) vfs.FS {
@@ -87,11 +88,27 @@ func (fs *engineFS) OpenDir(name string) (vfs.File, error) { return fs.holder(na
 // Open opens a file. A file in memory can be read only once, because Close removes it.
 func (fs *engineFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	holder := fs.holder(name)
-	f, err := holder.Open(name, opts...)
+	f, err := holder.Open(fs.presentPath(name), opts...)
 	if err != nil || holder != fs.memory {
 		return f, err
 	}
 	return readOnce{f, func() error { return holder.Remove(name) }}, nil
+}
+
+// presentPath returns where the file of a snapshot is now, and any other path as it is. The Raft log has the absolute
+// path that the file had when it was saved, and dragonboat opens that path to send the snapshot. It would panic after
+// a change of the hostname, or a move of the data directory.
+func (fs *engineFS) presentPath(name string) string {
+	const belowHostname = 5 // DEPLOYMENT/snapshot-part-N/snapshot-SHARD-REPLICA/snapshot-INDEX/FILE
+	parts := strings.Split(name, string(filepath.Separator))
+	if len(parts) <= belowHostname || filepath.Ext(name) != ".gbsnap" {
+		return name
+	}
+	parts = parts[len(parts)-belowHostname:]
+	if !strings.HasPrefix(parts[1], "snapshot-part-") {
+		return name
+	}
+	return filepath.Join(fs.root, fs.hostname, filepath.Join(parts...))
 }
 
 // readOnce is a file that is removed when it is closed.

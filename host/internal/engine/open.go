@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -113,8 +114,9 @@ func (e *Engine) nodeHostConfig(dir string, hooks Hooks) (config.NodeHostConfig,
 	})
 	nhc.Expert.LogDBFactory = timedLogFactory{nhc.Expert.LogDBFactory, e.progress, e.termsSaved, e.withoutBodies}
 	root, unknown := filepath.Abs(dir) // Dragonboat uses the absolute path.
-	nhc.Expert.FS = newEngineFS(root)
-	return nhc, errors.Join(err, unknown)
+	hostname, nameless := os.Hostname()
+	nhc.Expert.FS = newEngineFS(root, hostname)
+	return nhc, errors.Join(err, unknown, nameless)
 }
 
 // newNodeHost is dragonboat.NewNodeHost, but returns an error if that panics, or returns neither a host nor an error.
