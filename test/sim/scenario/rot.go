@@ -24,12 +24,8 @@ import (
 // nothing and get whole, with no more help than the runbook gives.
 var damages = map[string]func(u *users){
 	"table": func(u *users) {
-		h := pick(u.run, u.fullHosts()...)
-		u.terminate(h) // It writes a table.
-		var tables []string
-		h.Inspect(func() { tables, _ = filepath.Glob(h.dataDir() + "/state/*.sst") })
+		h, tables := u.stopForTables()
 		table := pick(u.run, tables...)
-		u.wrongState = h
 		u.flipBit(h, table, h.inode(table).Size())
 	},
 	"log": func(u *users) {
@@ -91,6 +87,28 @@ func (f *fleet) verifyLog(h *host) {
 			f.fail("safety: the log of %v is damaged:\n%s", h, &text)
 		}
 	})
+}
+
+// stopForTables stops a full host, and returns the tables of its store, oldest first. The caller damages one.
+func (u *users) stopForTables() (h *host, tables []string) {
+	h = pick(u.run, u.fullHosts()...)
+	u.terminate(h) // It writes a table.
+	h.Inspect(func() { tables, _ = filepath.Glob(h.dataDir() + "/state/*.sst") })
+	u.wrongState = h
+	return h, tables
+}
+
+const storeReplaced = "operation: replace a store"
+
+// remedyStore follows RB-2 for a damaged store whose host has logged that the damage stays.
+func (f *fleet) remedyStore() {
+	if h := f.wrongState; f.damageStays {
+		f.count(storeReplaced)
+		f.terminate(h)
+		f.moveAside(h, "state")
+		f.damageStays = false
+		f.start(h)
+	}
 }
 
 // stopAny ends one of some hosts, in any way.

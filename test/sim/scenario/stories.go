@@ -57,6 +57,36 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// The Raft log names the catalog's snapshot by a path with the former hostname. The other host needs that snapshot.
+	"snapshot-from-a-former-hostname": func(r *run) {
+		s := plainSettings("FFW", disk.Ordered)
+		s.config.CatchUp.LogEntries = 16
+		u, _ := withMessages(r, s)
+		renamed, behind := u.hosts[0], u.hosts[1]
+		u.powerOff(behind)
+		for range 40 { // The catalog's log is cut.
+			u.createToken(u.client)
+		}
+		time.Sleep(2 * sec)
+		u.terminate(renamed)
+		renamed.Hostname = "renamed"
+		u.verify()
+	},
+
+	// No rebuild gets rid of a table whose footer is damaged. The runbook has the operator replace the store.
+	"damaged-footer": func(r *run) {
+		u, _ := withMessages(r, plainSettings("FFW", disk.Ordered))
+		u.awaitQueue(u.plainWorkload()) // The table then serves more than one shard.
+		u.awaitCurrent()
+		h, tables := u.stopForTables()
+		newest := h.inode(tables[len(tables)-1]) // The store opens without it, so the host does not set the store aside.
+		newest.Flip(newest.Size()-59, 0)
+		u.verify()
+		if u.outcome.Counts[storeReplaced] == 0 {
+			u.fail("story: the store was not replaced")
+		}
+	},
+
 	// A host saves its copy of the catalog before its identity has the fleet's id.
 	"killed-while-forming": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
