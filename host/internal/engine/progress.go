@@ -97,7 +97,7 @@ func (f timedLogFactory) Create(
 	if err != nil {
 		return nil, err
 	}
-	return timedLog{f.wrap(log), f.progress, f.saved}, nil
+	return timedLog{readCheckedLog{f.wrap(log)}, f.progress, f.saved}, nil
 }
 
 // timedLog wraps the Raft log. It records in l.progress when each save begins and ends, so that the health monitor
