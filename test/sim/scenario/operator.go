@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -92,9 +93,19 @@ func (f *fleet) checkError(call string, err error, refusals ...code.Code) {
 	case class == code.ClassTransient, class == code.ClassRenegotiate:
 	case diskFailed && code.Is(err, code.Internal, code.Divergent):
 	case e.Code == code.ClockSkew && f.clocks.Spread(time.Time{}) > 0:
+	case e.Code == code.LimitReached && f.namesHostOfUnknownVersion(e):
 	default:
 		f.fail("G8: %s is refused for no reason: %v", call, err)
 	}
+}
+
+// namesHostOfUnknownVersion says whether a refusal asks for the version of a listed host that has never joined. That
+// host may be too old for the call's command.
+func (f *fleet) namesHostOfUnknownVersion(e *code.Error) bool {
+	return slices.ContainsFunc(f.hosts, func(h *host) bool {
+		return !slices.Contains(f.members, h.Name) &&
+			strings.HasPrefix(e.Text, fmt.Sprintf("host %d has not reported a version", h.id))
+	})
 }
 
 // hadNoEffect says whether an answer promises that its call has changed nothing.

@@ -73,6 +73,23 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A leader that has no snapshot cannot read the entries that a follower lacks. Its exit must name the disk's error.
+	"unreadable-log-of-a-leader": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFF", disk.Ordered))
+		behind := u.hosts[2]
+		u.powerOff(behind)
+		u.send(q, 5)
+		u.kill(u.hosts[:2]...) // The entries leave the cache.
+		u.start(u.hosts[:2]...)
+		u.send(q, 1)
+		leader := u.leaderOf(q)
+		leader.Drive.ReadErrors = 1
+		u.start(behind)
+		time.Sleep(3 * sec)
+		u.mendDisk(leader)
+		u.verify()
+	},
+
 	// No rebuild gets rid of a table whose footer is damaged. The runbook has the operator replace the store.
 	"damaged-footer": func(r *run) {
 		u, _ := withMessages(r, plainSettings("FFW", disk.Ordered))
