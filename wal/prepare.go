@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/bits"
 	"time"
 
@@ -105,7 +106,7 @@ func (l *Log) prepareSegment(o prepareOrder) (*segment, error) {
 	h.size = uint64(size)
 	s := newSegment(h, l.o.Dir)
 	if err := l.install(f, path, s); err != nil {
-		return nil, errors.Join(fmt.Errorf("wal: prepare segment %d: %w", o.seq, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("wal: prepare segment %d: %w", o.seq, err), f.Close(), l.removeSpare(path))
 	}
 	s.handle.f = f
 	return s, nil
@@ -123,6 +124,14 @@ func (l *Log) install(f file, path string, s *segment) error {
 		return err
 	}
 	return l.fs.SyncDir(l.o.Dir)
+}
+
+// removeSpare removes a file that has failed to become a segment, unless it already has the segment's name.
+func (l *Log) removeSpare(path string) error {
+	if err := l.fs.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // fitsOrder reports whether a file of so many bytes will do where want are asked for. Twice as many do, so
@@ -151,6 +160,11 @@ func (l *Log) takeSpare(o prepareOrder) (file, string, int64, error) {
 	}
 	path := pathIn(l.o.Dir, fmt.Sprintf("%016x%s", o.seq, spareSuffix))
 	f, err := l.fs.Create(path)
+	if errors.Is(err, fs.ErrExist) { // An earlier attempt has failed, and could not remove its file either.
+		if err = l.removeSpare(path); err == nil {
+			f, err = l.fs.Create(path)
+		}
+	}
 	if err != nil {
 		return nil, "", 0, fmt.Errorf("wal: create spare: %w", err)
 	}
