@@ -128,10 +128,9 @@ func setBlockSizes(o *pebble.Options) {
 //
 // Large values stay in the tables, so compactions rewrite them. Pebble's value separation gains less than a tenth with
 // bodies of 64 KiB, and scrubs, repairs and the sweeper would have to know its files.
-func (s *Store) pebbleOptions() *pebble.Options {
+func (s *Store) pebbleOptions(backoff *compactionBackoff) *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)
-	backoff := newCompactionBackoff()
 	o := &pebble.Options{
 		FS:                          tableFS{roomFS{checkedFS{patientFS{s.opts.FS, s}, s}, s}},
 		Logger:                      pebbleLogger{s},

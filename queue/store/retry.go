@@ -31,8 +31,12 @@ type compactionBackoff struct {
 
 // newCompactionBackoff wraps the only scheduler that Pebble exports. The default one adds a ticker, which only notices
 // that more compactions may run. The store allows one at a time, and resume ends a pause.
+//
+// The scheduler begins paused, and the caller resumes it once the database is open. An Open that fails frees the caches
+// without waiting for the compactions that it has started, and those would then panic.
 func newCompactionBackoff() *compactionBackoff {
-	return &compactionBackoff{CompactionScheduler: pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()}
+	scheduler := pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	return &compactionBackoff{CompactionScheduler: scheduler, paused: true}
 }
 
 // Register implements pebble.CompactionScheduler.

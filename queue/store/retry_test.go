@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
@@ -100,4 +101,27 @@ func TestFailedCompactionsAreRetriedWithPauses(t *testing.T) {
 			})
 		})
 	}
+}
+
+// waitingDB has one compaction that waits for its permit.
+type waitingDB struct{ started bool }
+
+func (*waitingDB) GetAllowedWithoutPermission() int { return 1 }
+
+func (d *waitingDB) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
+	return !d.started, pebble.WaitingCompaction{}
+}
+
+func (d *waitingDB) Schedule(pebble.CompactionGrantHandle) bool {
+	d.started = true
+	return true
+}
+
+func TestNoCompactionStartsBeforeTheStoreIsOpen(t *testing.T) {
+	b, db := newCompactionBackoff(), &waitingDB{}
+	b.Register(1, db)
+	permitted, _ := b.TrySchedule()
+	require.False(t, permitted)
+	b.resume()
+	require.True(t, db.started)
 }

@@ -97,7 +97,8 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	s := &Store{dir: dir, opts: opts, shards: make(map[uint64]*Shard)}
 	s.closing, s.stop = context.WithCancel(context.Background())
-	popts := s.pebbleOptions()
+	backoff := newCompactionBackoff()
+	popts := s.pebbleOptions(backoff)
 	// Pebble's own cache holds at least 64 files, however low the limit is.
 	files := opts.MaxOpenFiles
 	popts.FileCache = pebble.NewFileCache(min(popts.Experimental.FileCacheShards, files/minOpenFiles), files)
@@ -111,6 +112,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	s.db, s.tableOptions = db, popts.MakeReaderOptions()
 	s.flush.init(s)
+	backoff.resume()
 	if err := s.prepare(); err != nil {
 		s.stop()
 		return nil, errors.Join(fmt.Errorf("open store %s: %w", dir, err), db.Close())

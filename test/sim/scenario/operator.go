@@ -30,7 +30,8 @@ var errUnfit = errors.New("does not apply")
 var placementOperations = []operation{
 	{"move the leader", (*users).moveLeader, []code.Code{code.InvalidArgument, code.Divergent}},
 	{"move the group", (*users).moveGroup, []code.Code{code.InvalidArgument, code.NotReplica, code.Divergent}},
-	{"rebuild", (*users).rebuildAny, []code.Code{code.InvalidArgument, code.ReplicaNeeded, code.NoPlacement}},
+	{"rebuild", (*users).rebuildAny,
+		[]code.Code{code.InvalidArgument, code.ReplicaNeeded, code.NoPlacement, code.LimitReached}},
 	{"change the layout", (*users).changeLayout, []code.Code{code.NoPlacement}},
 	{"drain", (*users).changeDrain, nil},
 	{"compare", func(u *users, ctx context.Context, q *queue, _ *host) error {
@@ -93,18 +94,19 @@ func (f *fleet) checkError(call string, err error, refusals ...code.Code) {
 	case class == code.ClassTransient, class == code.ClassRenegotiate:
 	case diskFailed && code.Is(err, code.Internal, code.Divergent):
 	case e.Code == code.ClockSkew && f.clocks.Spread(time.Time{}) > 0:
-	case e.Code == code.LimitReached && f.namesHostOfUnknownVersion(e):
+	case code.Is(err, code.LimitReached, code.UnknownHost) && f.namesUnjoinedHost(e):
 	default:
 		f.fail("G8: %s is refused for no reason: %v", call, err)
 	}
 }
 
-// namesHostOfUnknownVersion says whether a refusal asks for the version of a listed host that has never joined. That
-// host may be too old for the call's command.
-func (f *fleet) namesHostOfUnknownVersion(e *code.Error) bool {
+// namesUnjoinedHost says whether a refusal is about a listed host that has never joined. That host can get no work, and
+// may be too old for the call's command.
+func (f *fleet) namesUnjoinedHost(e *code.Error) bool {
 	return slices.ContainsFunc(f.hosts, func(h *host) bool {
+		says := func(what string) bool { return strings.Contains(e.Text, fmt.Sprintf("host %d %s", h.id, what)) }
 		return !slices.Contains(f.members, h.Name) &&
-			strings.HasPrefix(e.Text, fmt.Sprintf("host %d has not reported a version", h.id))
+			(says("has not reported a version") || says("is not in the fleet"))
 	})
 }
 
