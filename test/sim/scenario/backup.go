@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"testing/fstest"
 	"time"
 
@@ -65,7 +66,13 @@ func (u *users) forceRecovery() (restore func()) {
 	w := u.plainWorkload()
 	w.pause = 300 * ms
 	q := u.awaitQueue(w)
-	u.send(q, 5)
+	// The queue's own producer sends the messages. Calls of a second one would have no order with them.
+	u.within(recoveryTime, "recovery: publishes fail", func(context.Context) error {
+		if !slices.ContainsFunc(q.messages, func(m *message) bool { return m.acknowledged && m.id >= 5 }) {
+			return errors.New("five messages have not been sent")
+		}
+		return nil
+	})
 	time.Sleep(u.upTo(2 * sec))
 	b := newBackup("/recovered", q)
 	time.Sleep(sec)
