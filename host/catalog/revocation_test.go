@@ -34,6 +34,23 @@ func TestALateCreationBringsNothingBack(t *testing.T) {
 		require.Empty(t, v.Tenants())
 		apply(t, s, &UnlessRevoked{v.Revocations(), c.create}, code.OK)
 	}
-	_, err := Decode(Encode(&UnlessRevoked{0, &DrainHost{HostID: 1}}))
+	_, err := Decode(Encode(&UnlessRevoked{0, &RemoveHost{HostID: 1}}))
 	require.ErrorIs(t, err, errMalformed)
+}
+
+func TestALateDecisionAboutAHostUndoesNoLaterOne(t *testing.T) {
+	for _, c := range []struct{ first, second Command }{
+		{&DrainHost{HostID: 4}, &DrainHost{HostID: 4, Cancel: true}},
+		{&PauseRepair{HostID: 4, UntilMs: 1000}, &PauseRepair{HostID: 4}},
+		{&SetStandby{HostID: 4, Standby: true}, &SetStandby{HostID: 4}},
+	} {
+		s := spareFleet(t, 4, 0)
+		apply(t, s, &RaiseLevel{LevelMessageMoves}, code.OK)
+		late := &UnlessRevoked{0, c.first}
+		apply(t, s, late, code.OK)
+		apply(t, s, &UnlessRevoked{1, c.first}, code.OK) // A repetition changes nothing, and fences nothing.
+		apply(t, s, &UnlessRevoked{1, c.second}, code.OK)
+		apply(t, s, late, code.MutationFenced)
+		require.EqualValues(t, 2, s.Seal().Revocations())
+	}
 }

@@ -140,15 +140,14 @@ func (c *Client) Propose(ctx context.Context, command catalog.Command) (catalog.
 	switch command.(type) {
 	case *catalog.CreateQueue, *catalog.GrowQueue:
 		return c.proposePlacing(ctx, command)
-	case *catalog.CreateAccessToken, *catalog.CreateJoinToken, *catalog.PutTenant:
-		if c.roster.Catalog().Reached(catalog.LevelMessageMoves) {
-			return c.proposeFenced(ctx, command)
-		}
+	}
+	if catalog.Fenceable(command) && c.roster.Catalog().Reached(catalog.LevelMessageMoves) {
+		return c.proposeFenced(ctx, command)
 	}
 	return c.proposeUntilAnswered(ctx, command)
 }
 
-// proposeFenced proposes a creation so that no late copy of it can undo a later revocation.
+// proposeFenced proposes a command so that no late copy of it can undo a later revocation.
 func (c *Client) proposeFenced(ctx context.Context, command catalog.Command) (catalog.Result, error) {
 	for {
 		seen := c.roster.Catalog().Revocations()

@@ -31,7 +31,8 @@ func scenarios() map[string]func(*run) {
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }
 	}
-	for _, set := range []map[string]func(*run){stories, grayStories, bootClockStories, standbyStories, tokenStories} {
+	sets := []map[string]func(*run){stories, grayStories, bootClockStories, standbyStories, revocationStories}
+	for _, set := range sets {
 		for name, story := range set {
 			all["story/"+name] = story
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/tierq/tierq/test/sim/internal/disk"
 )
 
-// tokenStories race the creation of a token with revocations.
-var tokenStories = map[string]func(*run){
+// revocationStories race a change of the catalog with its revocation.
+var revocationStories = map[string]func(*run){
 	// A host with a hung disk creates a token through another host. Its own proposal leaves only after the token has
 	// been revoked.
 	"late-token-creation": func(r *run) {
@@ -27,6 +27,26 @@ var tokenStories = map[string]func(*run){
 			time.Sleep(3 * sec)
 			u.expectNoTokens()
 		}
+		u.verify()
+	},
+
+	// The same for a drain, which is cancelled before the stalled host's own proposal leaves.
+	"late-drain": func(r *run) {
+		u, _ := withMessages(r, plainSettings("FFFF", disk.Ordered))
+		stalled, drained := u.hosts[0], u.hosts[3]
+		other := u.clientOf(u.hosts[1])
+		drain := func(c *client.Client, cancel bool) {
+			u.must(attempt(recoveryTime, func(ctx context.Context) error {
+				return c.DrainHost(ctx, drained.id, cancel)
+			}), "drain")
+			drained.draining.Confirmed(!cancel)
+		}
+		stalled.Drive.Hung = true
+		u.revokeToken(other, u.createToken(other)) // The host's engine now waits for its disk.
+		drain(u.clientOf(stalled), false)
+		drain(other, true)
+		u.mendDisk(stalled)
+		time.Sleep(3 * sec)
 		u.verify()
 	},
 
