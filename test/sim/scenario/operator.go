@@ -30,8 +30,7 @@ var errUnfit = errors.New("does not apply")
 var placementOperations = []operation{
 	{"move the leader", (*users).moveLeader, []code.Code{code.InvalidArgument, code.Divergent}},
 	{"move the group", (*users).moveGroup, []code.Code{code.InvalidArgument, code.NotReplica, code.Divergent}},
-	{"rebuild", (*users).rebuildAny,
-		[]code.Code{code.InvalidArgument, code.ReplicaNeeded, code.NoPlacement, code.LimitReached}},
+	{"rebuild", (*users).rebuildAny, []code.Code{code.InvalidArgument, code.ReplicaNeeded, code.NoPlacement}},
 	{"change the layout", (*users).changeLayout, []code.Code{code.NoPlacement}},
 	{"drain", (*users).changeDrain, nil},
 	{"compare", func(u *users, ctx context.Context, q *queue, _ *host) error {
@@ -94,6 +93,7 @@ func (f *fleet) checkError(call string, err error, refusals ...code.Code) {
 	case class == code.ClassTransient, class == code.ClassRenegotiate:
 	case diskFailed && code.Is(err, code.Internal, code.Divergent):
 	case e.Code == code.ClockSkew && f.clocks.Spread(time.Time{}) > 0:
+	case call == "rebuild" && e.Code == code.LimitReached && strings.Contains(e.Text, "as many moves as they may"):
 	case code.Is(err, code.LimitReached, code.UnknownHost) && f.namesUnjoinedHost(e):
 	default:
 		f.fail("G8: %s is refused for no reason: %v", call, err)
