@@ -12,7 +12,7 @@ type UnlessRevoked struct {
 	Command Command
 }
 
-// Fenceable says whether an UnlessRevoked takes a command. These commands have no version of their own to compare.
+// Fenceable says whether an UnlessRevoked takes a command. None of them has a version that outlasts its revocation.
 func Fenceable(c Command) bool { return creates(c.tag()) || marksHost(c.tag()) }
 
 func creates(tag uint8) bool {
@@ -64,7 +64,8 @@ func (d *data) countRevocation() {
 }
 
 // Revocations counts the tokens that were revoked, the tenants that were deleted, the hosts that have joined, and the
-// changes of a host's drain, pause of repair or standby mark, from LevelMessageMoves on.
+// changes of a host's drain, pause of repair or standby mark, from LevelMessageMoves on. A join counts because it may
+// use up a join token.
 func (v *View) Revocations() uint64 { return v.d.revocations }
 
 // encodedRevocations is the section of that count; nil while it is 0.
