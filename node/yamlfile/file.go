@@ -222,7 +222,7 @@ func (d *decoder) parse(raw []byte) *yaml.Node {
 
 func firstDocument(text string) (*yaml.Node, *yaml.Decoder, error) {
 	var doc yaml.Node
-	rest := yaml.NewDecoder(strings.NewReader(text))
+	rest := yaml.NewDecoder(newCollectingReader(text))
 	if err := rest.Decode(&doc); err != nil {
 		return nil, nil, err
 	}
