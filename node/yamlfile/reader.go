@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// firstCollection is the count of values at which a collectingReader begins to collect. A smaller tree leaves
-	// enough room for any garbage.
+	// firstCollection is the count of values at which a collectingReader forces its first garbage collection. A
+	// smaller tree leaves enough room for any garbage.
 	firstCollection = maxValues / 2
 	// collectionStep is how many values a collectingReader hands out between two collections.
 	collectionStep = maxValues / 32
@@ -20,10 +20,11 @@ const (
 // is soft, and its collector runs beside the program, so on a busy machine several dead buffers would stay resident.
 type collectingReader struct {
 	text string
-	// marks counts the values of the text that was read, and offset its bytes.
-	marks, offset int
+	// offset is how many bytes of the text were read, and nodes is their countValues.
+	offset, nodes int
 	// next is the count of values at which the next collection is due.
-	next    int
+	next int
+	// collect runs a garbage collection. Tests replace it.
 	collect func()
 }
 
@@ -36,9 +37,9 @@ func (r *collectingReader) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(p, r.text[r.offset:])
-	r.marks += countValues(r.text[r.offset : r.offset+n])
+	r.nodes += countValues(r.text[r.offset : r.offset+n])
 	r.offset += n
-	values := r.marks + r.offset/bytesPerValue
+	values := r.nodes + r.offset/bytesPerValue
 	if values >= r.next || values >= firstCollection && r.offset == len(r.text) {
 		r.collect()
 		r.next = values + collectionStep
