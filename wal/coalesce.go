@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"sort"
 )
 
@@ -29,7 +30,9 @@ func (c *coalescer) once() (again bool, err error) {
 		return false, nil
 	}
 	n, err := c.l.moveSpans(spans[0].seg, k, spans)
-	if err != nil {
+	if errors.Is(err, errBlocked) {
+		return true, nil
+	} else if err != nil {
 		return false, err
 	}
 	p := pace{l: c.l, urgent: urgent}
@@ -75,11 +78,12 @@ func (l *Log) longestLocked(floor int) []*replica {
 func (r *replica) smallStretch() []span {
 	for i := 0; i < len(r.spans); {
 		seg, bytes, n := r.spans[i].seg, 0, i
-		for n < len(r.spans) && r.spans[n].seg == seg && bytes < maxRecordBytes {
+		for n < len(r.spans) && r.spans[n].seg == seg && bytes < maxRecordBytes &&
+			(n == i || r.spans[n].first == r.spans[n-1].last()+1) {
 			bytes += int(r.spans[n].size)
 			n++
 		}
-		if seg != nil && seg.sealed && !seg.freed && n-i >= minStretch {
+		if seg != nil && seg.sealed && !seg.freed && !seg.blocked && n-i >= minStretch {
 			return r.spans[i:n]
 		}
 		i = n

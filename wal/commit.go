@@ -2,6 +2,7 @@ package wal
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
@@ -162,8 +163,8 @@ type batch struct {
 	off     int64
 	buf     []byte
 	records uint32
-	cacheID uint64
-	entries bool // holds entries that readers may want back
+	cacheID uint64 // 0 if the batch is too large for the batchCache
+	entries bool   // holds entries that readers may want back
 
 	start int // of the open record in buf
 }
@@ -192,7 +193,10 @@ func (b *batch) nextPosition() position {
 // beginBatchLocked begins a batch whose records have about so many bytes.
 func (l *Log) beginBatchLocked(bytes int) *batch {
 	off := l.active.off
-	b := &batch{l: l, seg: l.active, off: off, cacheID: l.cache.nextID(off)}
+	b := &batch{l: l, seg: l.active, off: off}
+	if bytes < sharedBatchBytes {
+		b.cacheID = l.cache.nextID(off)
+	}
 	b.buf = l.writer.begin(l.active, off, batchHeaderSize+bytes)
 	b.buf = append(b.buf, make([]byte, batchHeaderSize)...)
 	if l.active.off == pageBytes {
@@ -221,7 +225,7 @@ func (l *Log) finishBatchLocked(b *batch) (file, error) {
 	l.batchNumber++
 	batchHeader{payload: uint32(len(b.buf) - batchHeaderSize), seq: b.seg.h.seq, number: l.batchNumber,
 		records: b.records, offset: uint32(b.off)}.put(b.buf, b.seg.seed)
-	if b.entries {
+	if b.entries && b.cacheID != 0 {
 		l.cache.add(b.buf)
 	}
 	l.flight = flight{seg: b.seg, off: uint32(b.off), buf: b.buf}
@@ -315,8 +319,8 @@ func (b *batch) replaceBySnapshot(r *replica, ss raftpb.Snapshot) error {
 	if err := b.encodeSnapshot(r, ss); err != nil {
 		return err
 	}
-	r.dropEntries()
-	r.m.compactedTo, r.m.last = ss.Index, ss.Index
+	r.restartAfter(ss.Index)
+	r.m.last = ss.Index
 	if r.m.hasState && r.m.state.Commit < ss.Index {
 		r.m.state.Commit = ss.Index
 	}
@@ -346,6 +350,7 @@ func (b *batch) encodeRaw(r *replica, typ recordType, raw []byte, at *place) {
 func (b *batch) encodeMeta(r *replica) {
 	b.begin(recMeta, r.key)
 	m := r.m
+	m.retainedFrom = r.retainedFrom()
 	if r.made {
 		m.compactedTo = min(m.compactedTo, r.madeFrom)
 	}
@@ -364,10 +369,12 @@ func (b *batch) encodeEntries(r *replica, ents []raftpb.Entry) (metaChanged bool
 		r.m.compactedTo, metaChanged = first-1, first > 1
 	}
 	if first <= r.m.compactedTo {
-		r.dropEntries()
-		r.m.compactedTo, metaChanged = first-1, true
+		r.restartAfter(first - 1)
+		metaChanged = true
 	} else if first <= r.m.last {
-		r.truncateFrom(first)
+		if r.truncateFrom(first); r.retained != nil {
+			r.dropCompacted()
+		}
 	}
 	for len(ents) > 0 {
 		n := b.encodeSome(r, ents)
@@ -406,6 +413,9 @@ func (b *batch) encodeSpan(r *replica, typ recordType, ents []raftpb.Entry, add 
 	s := span{first: ents[0].Index, count: uint32(len(ents)), off: off, size: size, seg: b.seg, aux: b.cacheID}
 	s.term = commonTerm(ents)
 	r.pinSpan(&s)
+	if b.cacheID == 0 && typ == recEntries {
+		b.l.records.add(&s, slices.Clone(ents))
+	}
 	add(s)
 }
 

@@ -24,6 +24,7 @@
 //  4. What a segment alone says is written again before the segment is freed, and the record that it is freed is
 //     durable before its file is touched (reclaimOnce, discard).
 //  5. The entries of a replica between its compacted-to and last index are all there (replica.Check).
+//  6. A retained entry stays until SetRetained releases it, whatever Raft drops (replica.dropCompacted).
 //
 // The package knows nothing of queues, catalogs or clocks. The rules of a shard's membership come in as a
 // function (Options.WitnessMembership).

@@ -502,6 +502,8 @@ type meta struct {
 	compactedTo uint64   // entries at or below it are gone
 	last        uint64   // index of the last entry, or of the snapshot that replaced it; 0 if none
 	floor       position // records of the replica before it are void
+	// retainedFrom is the first compacted entry that the log still has, or 0. Only a record's value is up to date.
+	retainedFrom uint64
 }
 
 func (m meta) append(b []byte) []byte {
@@ -512,10 +514,16 @@ func (m meta) append(b []byte) []byte {
 	if m.removed {
 		flags |= 2
 	}
+	if m.retainedFrom != 0 {
+		flags |= 4
+	}
 	b = append(b, flags)
 	for _, v := range [...]uint64{m.state.Term, m.state.Vote, m.state.Commit, m.compactedTo,
 		m.last, m.floor.seq, m.floor.off} {
 		b = binary.AppendUvarint(b, v)
+	}
+	if m.retainedFrom != 0 {
+		b = binary.AppendUvarint(b, m.retainedFrom)
 	}
 	return b
 }
@@ -528,7 +536,12 @@ func decodeMeta(body []byte) (meta, error) {
 		&m.last, &m.floor.seq, &m.floor.off} {
 		*p = d.uvarint()
 	}
-	if d.err == nil && (len(d.b) != 0 || flags > 3) {
+	if flags&4 != 0 {
+		if m.retainedFrom = d.uvarint(); m.retainedFrom == 0 || m.retainedFrom > m.compactedTo {
+			return meta{}, errShort
+		}
+	}
+	if d.err == nil && (len(d.b) != 0 || flags > 7) {
 		return meta{}, errShort
 	}
 	return m, d.err

@@ -33,3 +33,6 @@ func (f osFile) Allocate(size int64) error {
 		}
 	}
 }
+
+// evict does nothing, because macOS has no call for it.
+func (osFile) evict() {}

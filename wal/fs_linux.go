@@ -42,3 +42,5 @@ func (f osFile) Allocate(size int64) error {
 		}
 	}
 }
+
+func (f osFile) evict() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }

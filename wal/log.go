@@ -26,7 +26,7 @@ var ErrClosed = errors.New("wal: closed")
 // Log is the Raft log of a whole host. All methods may be called from any goroutine; dragonboat
 // calls SaveRaftState from one goroutine per step worker.
 //
-// Lock order: queueMu is never held together with another lock; mu before a segment's handle.mu.
+// Lock order: queueMu is never held together with another lock; mu before a segment's handle.mu or records.mu.
 type Log struct {
 	o       Options
 	fs      fileSystem
@@ -35,6 +35,8 @@ type Log struct {
 	syncs   syncTimes
 	unlock  func() error
 	durable atomic.Uint64 // the number of the last batch that is synced
+
+	records recordCache // has its own lock
 
 	queueMu sync.Mutex
 	queue   []*request
@@ -58,6 +60,9 @@ type Log struct {
 	spares   []spare
 	failed   error
 	closed   bool
+	// retaining has the replicas with a retention, and retainedBytes is the sum of their retained records.
+	retaining     map[replicaKey]*replica
+	retainedBytes int64
 
 	prepare  chan prepareOrder
 	prepared chan preparedSegment
@@ -88,7 +93,8 @@ func openFS(o Options, fs fileSystem) (*Log, error) {
 	l := &Log{
 		o: o, fs: fs, logger: o.Logger, metrics: m, syncs: syncTimes{origin: time.Now()},
 		replicas: make(map[replicaKey]*replica),
-		cache:    batchCache{limit: o.CacheBytes},
+		cache:    batchCache{limit: o.CacheBytes / 2},
+		records:  recordCache{limit: o.CacheBytes / 2},
 		prepare:  make(chan prepareOrder, 1),
 		prepared: make(chan preparedSegment, 1),
 		hurry:    make(chan struct{}, 1),
@@ -188,6 +194,7 @@ func (l *Log) closeFiles() error {
 		l.activeFile = nil
 	}
 	for _, s := range l.segments {
+		s.retire() // A late Command must not open the file again.
 		errs = append(errs, s.closeIdle())
 	}
 	select {
@@ -390,12 +397,12 @@ func (l *Log) IterateEntries(ents []raftpb.Entry, size uint64, shardID, replicaI
 	k := replicaKey{shardID, replicaID}
 	it := iteration{l: l, key: k, ents: ents, size: size, next: low, high: high, maxSize: maxSize}
 	for {
-		spans, bufs, err := l.lookup(k, it.next, high, maxSize-min(maxSize, it.size))
+		spans, held, err := l.lookup(k, it.next, high, maxSize-min(maxSize, it.size))
 		if err != nil {
 			return nil, 0, err
 		}
 		n := len(it.ents)
-		err = it.take(spans, bufs)
+		err = it.take(spans, held)
 		if err != nil && !errors.Is(err, errMoved) {
 			l.tellDamage(err)
 			return nil, 0, err
@@ -406,9 +413,9 @@ func (l *Log) IterateEntries(ents []raftpb.Entry, size uint64, shardID, replicaI
 	}
 }
 
-// lookup returns the spans from index low that hold about maxSize bytes, and for each the record's
-// bytes if they are cached.
-func (l *Log) lookup(k replicaKey, low, high, maxSize uint64) ([]span, [][]byte, error) {
+// lookup returns the spans from index low that hold about maxSize bytes, and what memory has of their
+// records.
+func (l *Log) lookup(k replicaKey, low, high, maxSize uint64) ([]span, []heldRecord, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failed != nil {
@@ -425,15 +432,13 @@ func (l *Log) lookup(k replicaKey, low, high, maxSize uint64) ([]span, [][]byte,
 		n++
 	}
 	spans := append([]span(nil), r.spans[i:n]...)
-	bufs := make([][]byte, len(spans))
+	held := make([]heldRecord, len(spans))
 	for i := range spans {
 		if s := &spans[i]; !s.isRun() {
-			if bufs[i] = l.cache.get(s.aux, s.off, s.size); bufs[i] == nil {
-				bufs[i] = l.flight.get(s)
-			}
+			held[i] = l.heldLocked(s)
 		}
 	}
-	return spans, bufs, nil
+	return spans, held, nil
 }
 
 // iteration is one IterateEntries on its way.
@@ -457,7 +462,7 @@ func (it *iteration) add(e raftpb.Entry) bool {
 	return !it.done
 }
 
-func (it *iteration) take(spans []span, bufs [][]byte) error {
+func (it *iteration) take(spans []span, held []heldRecord) error {
 	for i := range spans {
 		s := &spans[i]
 		if it.next < s.first || it.next > s.last() {
@@ -466,7 +471,10 @@ func (it *iteration) take(spans []span, bufs [][]byte) error {
 		}
 		if s.isRun() {
 			it.takeRun(s)
-		} else if err := it.takeRecord(s, bufs[i]); err != nil {
+		} else if entries := held[i].entries; entries != nil {
+			for it.next <= s.last() && it.add(entries[it.next-entries[0].Index]) {
+			}
+		} else if err := it.takeRecord(s, held[i].buf); err != nil {
 			return err
 		}
 		if it.done {
@@ -572,7 +580,7 @@ func (l *Log) EntryBytes(shardID, replicaID uint64) int64 {
 	if r == nil {
 		return 0
 	}
-	return r.spanBytes
+	return r.raftBytes()
 }
 
 // LastBatch returns the number of the last durable batch. No crash lowers the number, and every durable save raises it.
@@ -668,7 +676,8 @@ func (l *Log) GetSnapshot(shardID, replicaID uint64) (raftpb.Snapshot, error) {
 	return raftpb.Snapshot{}, nil
 }
 
-// RemoveNodeData implements raftio.ILogDB: nothing of the replica is left. Durable on return.
+// RemoveNodeData implements raftio.ILogDB: nothing of the replica is left. Durable on return. Retained
+// entries stay readable until SetRetained or Close.
 func (l *Log) RemoveNodeData(shardID, replicaID uint64) error {
 	k := replicaKey{shardID, replicaID}
 	err := l.submit(&request{bytes: metaLimit, records: 1, encode: func(b *batch) error {
@@ -684,6 +693,7 @@ func (l *Log) RemoveNodeData(shardID, replicaID uint64) error {
 // encodeRemoval voids every record of the replica up to here. The replica stays, as a tombstone, until
 // no segment is left that may hold such records.
 func (b *batch) encodeRemoval(r *replica) {
+	b.l.detachLocked(r)
 	r.dropEntries()
 	r.snap, r.boot, r.snapIndex = nil, nil, 0
 	r.snapAt.move(nil, 0)
@@ -737,6 +747,11 @@ func (l *Log) Check() error {
 		r.countPins(pins, live)
 		if err := r.checkSpanCounts(l.segments); err != nil {
 			return err
+		}
+	}
+	for _, r := range l.retaining {
+		if r.retained.detached {
+			r.countPins(pins, live)
 		}
 	}
 	for _, s := range l.segments {

@@ -97,6 +97,8 @@ var (
 		"Size of all segments of the Raft log.", nil, nil)
 	liveBytesDesc = prometheus.NewDesc("tierq_wal_live_bytes",
 		"Bytes of the Raft log's records that are not truncated yet. `max_log_bytes` bounds them.", nil, nil)
+	retainedBytesDesc = prometheus.NewDesc("tierq_wal_retained_bytes",
+		"The part of `tierq_wal_live_bytes` that is kept because the store refers to message bodies in it.", nil, nil)
 	replicasDesc = prometheus.NewDesc("tierq_wal_replicas", "Replicas in the Raft log.", nil, nil)
 	spansDesc    = prometheus.NewDesc("tierq_wal_index_spans",
 		"Ranges of entries in the Raft log's index, which takes 40 bytes of memory for each.", nil, nil)
@@ -106,6 +108,7 @@ func (c segmentCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- liveRatioDesc
 	ch <- segmentBytesDesc
 	ch <- liveBytesDesc
+	ch <- retainedBytesDesc
 	ch <- replicasDesc
 	ch <- spansDesc
 }
@@ -129,6 +132,7 @@ func (c segmentCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	ch <- prometheus.MustNewConstMetric(segmentBytesDesc, prometheus.GaugeValue, float64(total))
 	ch <- prometheus.MustNewConstMetric(liveBytesDesc, prometheus.GaugeValue, float64(live))
+	ch <- prometheus.MustNewConstMetric(retainedBytesDesc, prometheus.GaugeValue, float64(c.l.retainedBytes))
 	ch <- prometheus.MustNewConstMetric(replicasDesc, prometheus.GaugeValue, float64(len(c.l.replicas)))
 	ch <- prometheus.MustNewConstMetric(spansDesc, prometheus.GaugeValue, float64(spans))
 }

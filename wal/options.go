@@ -107,7 +107,8 @@ type Options struct {
 	// Defaults to 64.
 	MaxIdleFiles int
 
-	// CacheBytes bounds the recent entries kept in memory over all replicas.
+	// CacheBytes bounds the recent entries kept in memory over all replicas. Half of it is for small batches, and
+	// half for large ones and for the records that Log.Command has read.
 	//
 	// Defaults to 64 MiB.
 	CacheBytes int64

@@ -1,12 +1,14 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
 )
 
 // wakeReclaim has the reclaimer look for segments that can go.
@@ -45,6 +47,9 @@ func (l *Log) reclaimLoop() {
 
 var errStopped = errors.New("stopped")
 
+// errBlocked says that a segment has a retained span that cannot be moved, and is marked as blocked.
+var errBlocked = errors.New("blocked")
+
 // reclaimOnce frees the segments that nobody needs, or else makes one that is mostly garbage so. It
 // reports whether there may be more to do.
 func (l *Log) reclaimOnce() (again bool, err error) {
@@ -53,7 +58,9 @@ func (l *Log) reclaimOnce() (again bool, err error) {
 		return false, nil
 	}
 	if len(idle) == 0 {
-		if err := l.rewrite(victim, urgent); err != nil {
+		if err := l.rewrite(victim, urgent); errors.Is(err, errBlocked) {
+			return true, nil
+		} else if err != nil {
 			return false, err
 		}
 		idle = []*segment{victim}
@@ -83,7 +90,7 @@ func (l *Log) pickVictims() (idle []*segment, victim *segment, urgent bool) {
 		}
 		total += int64(s.h.size)
 		live += s.live
-		if victim == nil || s.live*int64(victim.h.size) < victim.live*int64(s.h.size) {
+		if !s.blocked && (victim == nil || s.live*int64(victim.h.size) < victim.live*int64(s.h.size)) {
 			victim = s
 		}
 	}
@@ -97,6 +104,9 @@ func (l *Log) pickVictims() (idle []*segment, victim *segment, urgent bool) {
 
 // rewrite copies what is live in victim to the log's end.
 func (l *Log) rewrite(victim *segment, urgent bool) error {
+	if l.blockIf(victim, victim.hasDetached) {
+		return errBlocked
+	}
 	p := pace{l: l, urgent: urgent}
 	for _, k := range l.markSmall(victim) {
 		for {
@@ -114,6 +124,44 @@ func (l *Log) rewrite(victim *segment, urgent bool) error {
 		}
 	}
 	return l.flushDirty()
+}
+
+// blockIf marks a segment as blocked if a condition holds under the log's lock, and reports whether it did.
+func (l *Log) blockIf(s *segment, condition func() bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.blocked = condition()
+	return s.blocked
+}
+
+// hasDetached reports whether the segment has retained entries of a removed replica. Those are not moved, because the
+// replica's tombstone voids only earlier records.
+func (s *segment) hasDetached() bool {
+	for r := range s.spans {
+		if r.retained != nil && r.retained.detached {
+			return true
+		}
+	}
+	return false
+}
+
+// unmovable returns the error for a span that the reclaimer cannot read. Damage in a retained record is left to the
+// store, which either meets it and has the replica healed, or releases the record unread.
+func (l *Log) unmovable(k replicaKey, s *span, err error) error {
+	if !errors.Is(asDamage(err), ErrCorrupt) {
+		return err
+	}
+	isNeeded := true
+	blocked := l.blockIf(s.seg, func() bool {
+		r := cmp.Or(l.retaining[k], l.replicas[k])
+		isNeeded = r != nil && s.last() > r.m.compactedTo
+		return r != nil && r.retains(s)
+	})
+	if isNeeded && !blocked {
+		return err
+	}
+	l.logger.Warn("a damaged record of the Raft log is not moved", zap.Error(err))
+	return errBlocked
 }
 
 // pace holds the rewriting to Options.RewriteBytesPerSecond.
@@ -181,7 +229,7 @@ func (l *Log) spansIn(victim *segment, k replicaKey) []span {
 	bytes := 0
 	for i := range r.spans {
 		s := &r.spans[i]
-		if s.seg != victim || bytes >= maxRecordBytes {
+		if s.seg != victim || bytes >= maxRecordBytes || len(spans) > 0 && s.first != r.spans[i-1].last()+1 {
 			if len(spans) > 0 {
 				break
 			}
@@ -201,7 +249,7 @@ func (l *Log) moveSpans(victim *segment, k replicaKey, spans []span) (int, error
 		s := &spans[i]
 		body, err := l.recordBody(s, nil, k)
 		if err != nil {
-			return 0, err
+			return 0, l.unmovable(k, s, err)
 		}
 		err = decodeEntries(body, func(e *raftpb.Entry) bool {
 			if e.Index >= s.first && e.Index <= s.last() {
@@ -231,9 +279,10 @@ func (b *batch) encodeMove(victim *segment, k replicaKey, ents []raftpb.Entry) {
 		return
 	}
 	first, last := ents[0].Index, ents[len(ents)-1].Index
-	lo := r.find(max(first, r.m.compactedTo+1))
+	lo := r.find(first)
 	hi := lo
-	for hi < len(r.spans) && r.spans[hi].seg == victim && r.spans[hi].first >= first && r.spans[hi].last() <= last {
+	for hi < len(r.spans) && r.spans[hi].seg == victim && r.spans[hi].first >= first && r.spans[hi].last() <= last &&
+		(hi == lo || r.spans[hi].first == r.spans[hi-1].last()+1) {
 		hi++
 	}
 	if hi == lo {
@@ -242,10 +291,14 @@ func (b *batch) encodeMove(victim *segment, k replicaKey, ents []raftpb.Entry) {
 	from, to := r.spans[lo].first, r.spans[hi-1].last()
 	b.encodeSpan(r, recMoved, ents[from-first:to-first+1], func(s span) {
 		for i := lo; i < hi; i++ {
+			r.tally(&r.spans[i], -1)
 			r.unpinSpan(&r.spans[i])
 		}
-		tail := append([]span{s}, r.spans[hi:]...)
-		r.spans = append(r.spans[:lo:lo], tail...)
+		r.tally(&s, 1)
+		r.spans = slices.Replace(r.spans, lo, hi, s)
+		if len(r.spans) < cap(r.spans)/4 {
+			r.spans = slices.Clone(r.spans)
+		}
 	})
 }
 

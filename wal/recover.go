@@ -2,6 +2,7 @@ package wal
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -296,6 +297,9 @@ func (l *Log) recover() error {
 		}
 		return l.createFirst()
 	}
+	for _, s := range segs {
+		s.setBrief(false)
+	}
 	l.logger.Info("Raft log opened", zap.String("dir", l.o.Dir), zap.Int("segments", len(l.segments)),
 		zap.Int("replicas", len(l.replicas)), zap.Duration("took", time.Since(started)))
 	return nil
@@ -347,6 +351,7 @@ func (l *Log) loadSegments() ([]*recovered, error) {
 		if err != nil {
 			return segs, err
 		}
+		s.setBrief(len(segs) >= openInRecovery)
 		segs = append(segs, s)
 		if time.Since(logged) > time.Second {
 			logged = time.Now()
@@ -377,6 +382,9 @@ func (l *Log) sparesWereUsed() bool {
 	}
 	return false
 }
+
+// openInRecovery is how many segments stay open from one step of a recovery to the next.
+const openInRecovery = 16
 
 // anyHost, as a host id, accepts segments of every host. It is for the tools.
 const anyHost = 1<<64 - 1
@@ -685,7 +693,7 @@ func (b *indexBuilder) paint(s *segment, it *footerItem) {
 	}
 	switch it.typ {
 	case recEntries, recMoved:
-		if it.first+it.count-1 > x.r.m.compactedTo { // what was compacted takes no memory meanwhile
+		if it.first+it.count-1 >= x.r.m.firstNeeded() { // what was compacted takes no memory meanwhile
 			x.r.paint(span{first: it.first, count: uint32(it.count), off: it.off, size: it.length, seg: s})
 		}
 	case recRuns, recRunsMoved:
@@ -727,13 +735,18 @@ func (b *indexBuilder) finishOne(k replicaKey, x *rebuilt) error {
 	if lastSeg != nil {
 		r.m.last = x.last
 	}
-	r.clip()
+	if r.clip(); r.m.retainedFrom != 0 {
+		b.l.beginRetentionLocked(r)
+		r.retained.ranges = []IndexRange{{r.m.retainedFrom, r.m.compactedTo}}
+	}
 	if r.m.last > r.m.compactedTo || len(r.spans) > 0 {
 		if err := r.Check(); err != nil {
 			return &CorruptionError{Path: b.l.o.Dir, ShardID: k.shardID, ReplicaID: k.replicaID, Reason: err.Error()}
 		}
 	}
-	b.pinAll(x, lastSeg)
+	if b.pinAll(x, lastSeg); r.retained != nil {
+		r.dropCompacted()
+	}
 	if err := b.readSmall(k, x); err != nil {
 		return err
 	}
@@ -746,11 +759,14 @@ func (b *indexBuilder) finishOne(k replicaKey, x *rebuilt) error {
 	return nil
 }
 
-// clip drops the spans outside (compactedTo, last]. Nothing is pinned yet.
+// firstNeeded returns the index of the first entry that Raft or the store may read.
+func (m *meta) firstNeeded() uint64 { return cmp.Or(m.retainedFrom, m.compactedTo+1) }
+
+// clip drops the spans outside [firstNeeded, last]. Nothing is pinned yet.
 func (r *replica) clip() {
 	spans := r.spans[:0]
 	for _, s := range r.spans {
-		lo, hi := max(s.first, r.m.compactedTo+1), min(s.last(), r.m.last)
+		lo, hi := max(s.first, r.m.firstNeeded()), min(s.last(), r.m.last)
 		if lo <= hi {
 			s.first, s.count = lo, uint32(hi-lo+1)
 			spans = append(spans, s)

@@ -38,8 +38,8 @@ type place struct {
 // replica is what the log knows of one replica of one shard. Guarded by Log.mu.
 //
 // Invariants, checked by Check:
-//  1. spans are ascending and without a gap; they cover exactly (m.compactedTo, m.last], or nothing if
-//     m.last ≤ m.compactedTo;
+//  1. spans are ascending; above m.compactedTo they cover exactly the entries up to m.last, without a gap. Only a
+//     replica with a retention has entries at or below m.compactedTo, and those may have gaps;
 //  2. a removed replica has no spans, snapshot, or bootstrap record.
 type replica struct {
 	key  replicaKey
@@ -50,7 +50,8 @@ type replica struct {
 	oldest    uint64 // sequence of the oldest segment that may hold a record of it
 	snapIndex uint64
 	spans     []span
-	spanBytes int64 // of the records of the spans that are pinned
+	spanBytes int64      // of the records of the spans that are pinned
+	retained  *retention // nil if the store refers to no entry
 
 	metaAt place    // newest meta record
 	lastAt *segment // segment of the record that says m.last, if newer than the meta record
@@ -76,20 +77,24 @@ func (r *replica) Check() error {
 	if r.m.removed && (len(r.spans) > 0 || r.snap != nil || r.boot != nil) {
 		return fmt.Errorf("shard %d replica %d is removed but not empty", r.key.shardID, r.key.replicaID)
 	}
+	spans := r.spans
+	if r.retained != nil {
+		spans = spans[r.find(r.m.compactedTo+1):]
+	}
 	if r.m.last <= r.m.compactedTo {
-		if len(r.spans) > 0 {
+		if len(spans) > 0 {
 			return fmt.Errorf("shard %d replica %d has entries from %d, but its last is %d and it is compacted to %d",
-				r.key.shardID, r.key.replicaID, r.spans[0].first, r.m.last, r.m.compactedTo)
+				r.key.shardID, r.key.replicaID, spans[0].first, r.m.last, r.m.compactedTo)
 		}
 		return nil
 	}
 	next := r.m.compactedTo + 1
-	for i := range r.spans {
-		if r.spans[i].first != next {
+	for i := range spans {
+		if spans[i].first != next && (i > 0 || r.retained == nil || spans[i].first > next) {
 			return fmt.Errorf("shard %d replica %d misses entries %d to %d",
-				r.key.shardID, r.key.replicaID, next, r.spans[i].first-1)
+				r.key.shardID, r.key.replicaID, next, spans[i].first-1)
 		}
-		next = r.spans[i].last() + 1
+		next = spans[i].last() + 1
 	}
 	if next != r.m.last+1 {
 		return fmt.Errorf("shard %d replica %d misses entries %d to %d",
@@ -118,7 +123,7 @@ func (r *replica) truncateFrom(index uint64) {
 	}
 }
 
-// compactTo drops the entries at and below index. It reports whether anything changed.
+// compactTo drops the entries at and below index, unless they are retained. It reports whether anything changed.
 func (r *replica) compactTo(index uint64) bool {
 	if index > r.m.last {
 		index = r.m.last
@@ -126,7 +131,10 @@ func (r *replica) compactTo(index uint64) bool {
 	if index <= r.m.compactedTo {
 		return false
 	}
-	r.m.compactedTo = index
+	if r.m.compactedTo = index; r.retained != nil {
+		r.dropCompacted()
+		return true
+	}
 	n := 0
 	for n < len(r.spans) && r.spans[n].last() <= index {
 		r.unpinSpan(&r.spans[n])
@@ -250,6 +258,7 @@ func (r *replica) unpinSpan(s *span) {
 		return
 	}
 	unpin(s.seg, s.size)
+	s.seg.blocked = false
 	r.spanBytes -= int64(s.size)
 	if n := s.seg.spans[r]; n > 1 {
 		s.seg.spans[r] = n - 1

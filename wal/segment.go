@@ -35,6 +35,8 @@ type segment struct {
 	live   int64            // bytes of the records that they need
 	spans  map[*replica]int // how many spans of each replica lie here; none without any
 	footer footerBuilder
+	// blocked says that a span cannot be moved, so the segment is not rewritten until it has lost a span.
+	blocked bool
 
 	handle handle
 }
@@ -45,6 +47,9 @@ type handle struct {
 	f     file
 	users int
 	gone  bool // the segment's file was removed or recycled
+	// brief has the last user close the file. Recovery reads every segment, and a log with many retained entries has
+	// more segments than the host has file descriptors for.
+	brief bool
 }
 
 func newSegment(h segmentHeader, dir string) *segment {
@@ -80,11 +85,20 @@ func (s *segment) acquire(fs fileSystem) (f file, ok bool, err error) {
 func (s *segment) release() {
 	s.handle.mu.Lock()
 	s.handle.users--
-	if s.handle.gone && s.handle.users == 0 && s.handle.f != nil {
+	if (s.handle.gone || s.handle.brief) && s.handle.users == 0 && s.handle.f != nil {
 		_ = s.handle.f.Close()
 		s.handle.f = nil
 	}
 	s.handle.mu.Unlock()
+}
+
+// setBrief sets handle.brief, and closes the file if it is brief and unused.
+func (s *segment) setBrief(brief bool) {
+	s.handle.mu.Lock()
+	s.handle.brief = brief
+	s.handle.users++
+	s.handle.mu.Unlock()
+	s.release()
 }
 
 // isOpen reports whether the segment's file is open.
@@ -141,6 +155,18 @@ func (s *segment) readRecord(fs fileSystem, off, n uint32, k replicaKey) (r reco
 		return record{}, true, s.corrupt(int64(off), k, err.Error())
 	}
 	return r, true, nil
+}
+
+// evict removes the segment from the page cache, if the system allows that.
+func (s *segment) evict(fs fileSystem) {
+	f, ok, _ := s.acquire(fs) // The read that follows reports an error.
+	if !ok {
+		return
+	}
+	defer s.release()
+	if disk, ok := f.(osFile); ok {
+		disk.evict()
+	}
 }
 
 // footerBuilder collects a segment's footer while the segment is written.

@@ -6,9 +6,12 @@ type Sizes struct {
 	LiveBytes int64
 	// FileBytes counts the segments and the recycled files. The next segment, which is made ahead, is not counted.
 	FileBytes int64
+	// RetainedBytes counts the live records that the store may refer to, and CompactedBytes those of them that Raft no
+	// longer needs.
+	RetainedBytes, CompactedBytes int64
 }
 
-// Sizes looks at every segment, but at no replica.
+// Sizes looks at every segment, and at the replicas that have retained entries.
 func (l *Log) Sizes() (s Sizes) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -19,6 +22,10 @@ func (l *Log) Sizes() (s Sizes) {
 	for _, sp := range l.spares {
 		s.FileBytes += sp.size
 	}
+	for _, r := range l.retaining {
+		s.CompactedBytes += r.retained.compactedBytes
+	}
+	s.RetainedBytes = l.retainedBytes
 	return s
 }
 
@@ -33,12 +40,15 @@ func (l *Log) FirstEntry(shardID, replicaID uint64) uint64 {
 }
 
 // Prefix measures the oldest records of a replica that hold no entry above maxIndex. It stops as soon as they have
-// wantBytes. RemoveEntriesTo(last) would free these bytes.
+// wantBytes. RemoveEntriesTo(last) would remove these bytes from the Raft log.
 func (l *Log) Prefix(shardID, replicaID, maxIndex uint64, wantBytes int64) (last uint64, bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := l.replicas[replicaKey{shardID, replicaID}]
-	for i := 0; r != nil && i < len(r.spans) && r.spans[i].last() <= maxIndex && bytes < wantBytes; i++ {
+	if r == nil {
+		return 0, 0
+	}
+	for i := r.find(r.m.compactedTo + 1); i < len(r.spans) && r.spans[i].last() <= maxIndex && bytes < wantBytes; i++ {
 		last, bytes = r.spans[i].last(), bytes+int64(r.spans[i].size)
 	}
 	return last, bytes

@@ -15,8 +15,10 @@ func (l *Log) EntryTerm(shardID, replicaID, index uint64) (uint64, error) {
 	k := replicaKey{shardID, replicaID}
 	l.mu.Lock()
 	var s span
+	var first uint64
 	if found := l.spanLocked(k, index); found != nil {
 		s = *found
+		first = max(s.first, l.replicas[k].m.compactedTo+1) // A span may begin with retained entries.
 	}
 	failed := l.failed
 	l.mu.Unlock()
@@ -28,21 +30,21 @@ func (l *Log) EntryTerm(shardID, replicaID, index uint64) (uint64, error) {
 	case s.term != 0:
 		return uint64(s.term), nil
 	}
-	ents, _, err := l.IterateEntries(nil, 0, shardID, replicaID, s.first, s.last()+1, noLimit)
+	ents, _, err := l.IterateEntries(nil, 0, shardID, replicaID, first, s.last()+1, noLimit)
 	if err != nil {
 		return 0, err
 	}
 	l.mu.Lock()
 	now := l.spanLocked(k, index)
-	unchanged := now != nil && *now == s
-	if unchanged && len(ents) == int(s.count) {
+	unchanged := now != nil && *now == s && first > l.replicas[k].m.compactedTo
+	if unchanged && uint64(len(ents)) == s.last()+1-first {
 		now.term = commonTerm(ents)
 	}
 	l.mu.Unlock()
 	if !unchanged { // The span was cut or moved during the read.
 		return l.EntryTerm(shardID, replicaID, index)
 	}
-	if i := index - s.first; i < uint64(len(ents)) {
+	if i := index - first; i < uint64(len(ents)) {
 		return ents[i].Term, nil
 	}
 	return 0, nil
@@ -50,7 +52,7 @@ func (l *Log) EntryTerm(shardID, replicaID, index uint64) (uint64, error) {
 
 // spanLocked returns the span that holds an entry, or nil.
 func (l *Log) spanLocked(k replicaKey, index uint64) *span {
-	if r := l.replicas[k]; r != nil {
+	if r := l.replicas[k]; r != nil && index > r.m.compactedTo {
 		if i := r.find(index); i < len(r.spans) && r.spans[i].first <= index {
 			return &r.spans[i]
 		}

@@ -59,6 +59,8 @@ type ReplicaReport struct {
 	Spans         int    `json:"spans"`
 	Witness       bool   `json:"witness"`
 	Removed       bool   `json:"removed"`
+	// RetainedBytes counts the records that Raft has compacted, and that the store may refer to.
+	RetainedBytes int64 `json:"retained_bytes,omitempty"`
 }
 
 // Report is the answer of Verify and Stats.
@@ -267,10 +269,11 @@ func stats(dir string, fs fileSystem) (Report, error) {
 func (r *replica) report() ReplicaReport {
 	rep := ReplicaReport{ShardID: r.key.shardID, ReplicaID: r.key.replicaID, Term: r.m.state.Term, Vote: r.m.state.Vote,
 		Commit: r.m.state.Commit, Last: r.m.last, SnapshotIndex: r.snapIndex, Spans: len(r.spans),
-		Witness: r.isWitness(), Removed: r.m.removed, EntryBytes: r.spanBytes}
-	if len(r.spans) > 0 {
-		rep.First = r.spans[0].first
+		Witness: r.isWitness(), Removed: r.m.removed, EntryBytes: r.raftBytes()}
+	if r.m.last > r.m.compactedTo {
+		rep.First = r.m.compactedTo + 1
 	}
+	rep.RetainedBytes = r.spanBytes - rep.EntryBytes
 	return rep
 }
 
@@ -390,8 +393,12 @@ func describeBody(r *record) (string, error) {
 		return strings.Join(parts, ", "), err
 	case recMeta:
 		m, err := decodeMeta(r.body)
-		return fmt.Sprintf("term %d vote %d commit %d last %d compacted-to %d removed %t floor %d:%d",
-			m.state.Term, m.state.Vote, m.state.Commit, m.last, m.compactedTo, m.removed, m.floor.seq, m.floor.off), err
+		text := fmt.Sprintf("term %d vote %d commit %d last %d compacted-to %d removed %t floor %d:%d",
+			m.state.Term, m.state.Vote, m.state.Commit, m.last, m.compactedTo, m.removed, m.floor.seq, m.floor.off)
+		if m.retainedFrom != 0 {
+			text += fmt.Sprintf(" retained-from %d", m.retainedFrom)
+		}
+		return text, err
 	case recSnapshot:
 		var ss raftpb.Snapshot
 		err := ss.Unmarshal(r.body)
