@@ -273,6 +273,13 @@ func (c *keyCursor) value() []byte {
 	return v
 }
 
+// head is value for a caller that reads no message's body. See store.Iter.Head.
+func (c *keyCursor) head() []byte {
+	v, _, err := c.it.Head()
+	check(err)
+	return v
+}
+
 func (c *keyCursor) close() {
 	if c.it != nil {
 		_ = c.it.Close()

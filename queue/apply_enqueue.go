@@ -36,6 +36,7 @@ type enqueuer struct {
 	lookup  dedupLookup // the last one, until its id is written
 	bits    []*changedBits
 	free    reserve
+	refer   referenceChoice
 	latest  Stamp // Publish.Latest of the publish under way
 	// historyCopied counts the bytes of the histories that this command has stored.
 	historyCopied uint64
@@ -293,7 +294,9 @@ func (e *enqueuer) store(h messageHead, m *Message) Address {
 		}
 	}
 	e.head = h.put(e.head[:0])
-	e.b.SetFunc(appendKey1(e.key[:0], kind, uint64(a)), len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })
+	if key := appendKey1(e.key[:0], kind, uint64(a)); !e.setReference(key, m) {
+		e.b.SetFunc(key, len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })
+	}
 	if mayGo, unmatched := e.unmatched[m]; unmatched {
 		h.flags |= flagIf(!mayGo, messageDied) // only for the index, which keeps a letter
 		e.keepUnmatched(a, &h)

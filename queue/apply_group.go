@@ -180,7 +180,7 @@ func firstSince(r store.Reader, m *metaValue, kind byte, above Address, at Stamp
 		mid := low + (high-low)/2
 		found, ok := seek(mid)
 		if ok {
-			v, err := it.Value()
+			v, _, err := it.Head()
 			check(err)
 			h, err := readHead(v)
 			check(err)

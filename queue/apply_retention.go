@@ -203,9 +203,9 @@ func (t *tx) countableLine(to Address) Address {
 		if n++; n > MaxHousekeeping || bytes > maxReadBytes {
 			return Address(lastU64(it.Key())) - 1
 		}
-		v, err := it.Value()
+		_, wholeBytes, err := it.Head()
 		check(err)
-		bytes += uint64(len(v))
+		bytes += uint64(wholeBytes)
 	}
 	check(it.Err())
 	return to
@@ -300,7 +300,7 @@ func (t *tx) walkHeads(kind byte, first, last Address, f func(a Address, h *mess
 	it := openIter(t.r, appendKey1(nil, kind, uint64(first)), appendKey1(nil, kind, uint64(last)+1))
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		v, err := it.Value()
+		v, _, err := it.Head()
 		check(err)
 		h, err := readHead(v)
 		check(err)
@@ -367,11 +367,11 @@ func (t *tx) reclaim(list []Address) {
 	for _, a := range list {
 		switch {
 		case a <= passed:
-			if value, isParked, ok := t.stored(a); ok {
+			if value, isParked, ok := t.storedHead(a); ok {
 				t.reclaimOne(a, value, isParked, kept)
 			}
 		case a > t.meta.Line && in.has(a):
-			t.reclaimOne(a, in.value(), false, kept)
+			t.reclaimOne(a, in.head(), false, kept)
 		case parked.has(a):
 			t.reclaimOne(a, parked.value(), true, kept)
 		}
@@ -430,7 +430,7 @@ func (t *tx) finishFor(g *group, a Address) {
 }
 
 func (t *tx) has(key []byte) bool {
-	ok, err := t.r.View(key, func([]byte) error { return nil })
+	ok, err := store.ViewHead(t.r, key, func([]byte) error { return nil })
 	check(err)
 	return ok
 }
@@ -462,6 +462,20 @@ func (t *tx) stored(a Address) (value []byte, parked, ok bool) {
 	value, ok, err = t.r.Get(appendKey1(t.key[:0], kindParked, uint64(a)))
 	check(err)
 	return value, true, ok
+}
+
+// storedHead is stored for a caller that reads no body. See store.Iter.Head.
+func (t *tx) storedHead(a Address) (head []byte, parked, ok bool) {
+	for _, kind := range [...]byte{kindMessage, kindParked} {
+		ok, err := store.ViewHead(t.r, appendKey1(t.key[:0], kind, uint64(a)), func(v []byte) error {
+			head = slices.Clone(v)
+			return nil
+		})
+		if check(err); ok {
+			return head, kind == kindParked, true
+		}
+	}
+	return nil, true, false
 }
 
 // parkAll parks messages that a group has not finished, as far as maxRewriteBytes goes.

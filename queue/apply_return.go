@@ -79,7 +79,7 @@ func (e *enqueuer) keepFor(only GroupID, a Address) {
 // removeAll purges single messages. Each answer is AckDone, or AckAlready if the message is not stored.
 func (t *tx) removeAll(list []Address) (states []AckState) {
 	for _, a := range list {
-		value, parked, ok := t.stored(a)
+		value, parked, ok := t.storedHead(a)
 		if !ok {
 			states = append(states, AckAlready)
 			continue

@@ -319,7 +319,7 @@ func (t *tx) dropForRoom(n, size uint64) {
 // eachStored walks messages in place and parked ones together in address order, until f returns false.
 func eachStored(r store.Reader, m *metaValue, f func(a Address, h *messageHead) bool) {
 	for a, at := range storedFrom(r, m, emptyTo(r, m)+1) {
-		h, err := readHead(at.value())
+		h, err := readHead(at.head())
 		if check(err); !f(a, &h) {
 			return
 		}

@@ -241,14 +241,15 @@ func (k *housekeeper) scanPiece(c *Chores, r AddressRange) (found piece, read in
 			a = nextKey(&in, &parked)
 			continue
 		}
-		value := cur.value()
-		h, err := readHead(value)
+		head, wholeBytes, err := cur.it.Head()
+		check(err)
+		h, err := readHead(head)
 		check(err)
 		if k.reclaimable(w, a, cur == &parked, &h) {
 			c.Reclaim, c.ReclaimBytes = append(c.Reclaim, a), c.ReclaimBytes+h.size
 			k.lookAgain(atOnce) // The proposal may fail.
 		}
-		n, read = n+1, read+len(value)
+		n, read = n+1, read+wholeBytes
 		if n == pieceMessages || read >= pieceBytes || len(c.Reclaim)+len(c.Park) == MaxHousekeeping {
 			k.found.Last = a
 			break

@@ -224,7 +224,7 @@ func (l *lister) refuses(a Address, parked bool) bool {
 	if filter == nil {
 		return false
 	}
-	value := l.valueOf(a, parked)
+	value := l.cursorAt(a, parked).value()
 	if l.candidate.read(value); l.group.matches(filter, &l.candidate) || l.retry.has(a) {
 		return false
 	}
@@ -250,6 +250,6 @@ func (s *QueueStateMachine) Filtered(id GroupID, a Address) (filtered bool, err 
 	case a > v.group.sifted:
 		return l.refuses(a, parked), nil
 	}
-	l.candidate.read(l.valueOf(a, parked))
+	l.candidate.read(l.cursorAt(a, parked).value())
 	return v.group.hasRefused(a, &l.candidate), nil
 }

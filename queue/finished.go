@@ -145,7 +145,7 @@ func (f *finishedSearch) bucket(first, last Address, count *countValue) Address 
 }
 
 func (f *finishedSearch) note(a Address, at *keyCursor) {
-	h, err := readHead(at.value())
+	h, err := readHead(at.head())
 	check(err)
 	h.key = nil
 	f.found = append(f.found, finished{AddressRange: AddressRange{a, a}, messages: 1, bytes: h.size,

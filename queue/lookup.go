@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+
+	"github.com/tierq/tierq/queue/store"
 )
 
 // What administrators ask. Every read here is of one applied index and bounded; slices returned belong to the caller.
@@ -73,7 +75,7 @@ func (s *QueueStateMachine) Oldest(id GroupID, now Stamp) (a Address, since Stam
 		}
 	}
 	if at, ok := l.firstInPlace(); ok {
-		h, err := readHead(l.inline.value())
+		h, err := readHead(l.inline.head())
 		check(err)
 		offer(at, max(h.stamp, h.visibleAt))
 	}
@@ -169,7 +171,7 @@ type MessageHead struct {
 func (s *QueueStateMachine) Head(a Address) (m MessageHead, ok bool, err error) {
 	meta := s.Meta()
 	for _, kind := range [...]byte{kindMessage, kindParked, kindMessage} { // it may be parked in between
-		ok, err = s.shard.View(appendKey1(nil, kind, uint64(a)), func(v []byte) error {
+		ok, err = store.ViewHead(s.shard, appendKey1(nil, kind, uint64(a)), func(v []byte) error {
 			h, err := readHead(v)
 			m = MessageHead{Address: a, Stamp: h.stamp, VisibleAt: h.visibleAt, ExpiresAt: h.expiresAt, Key: bytes.Clone(h.key), Bytes: int(h.size)}
 			if m.OfSQS, m.Priority = h.ofSQS, h.priority; m.OfSQS {

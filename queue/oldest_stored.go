@@ -34,7 +34,7 @@ func (v *view) offerFirst(kind byte, from Address, n int, offer func(Address, St
 	c := keyCursor{r: v.snap, prefix: []byte{kind}, some: true}
 	defer c.close()
 	for ; n > 0 && (c.has(from) || c.at <= MaxAddress); n-- {
-		h, err := readHead(c.value())
+		h, err := readHead(c.head())
 		check(err)
 		offer(c.at, max(h.stamp, h.visibleAt))
 		from = c.at + 1

@@ -140,7 +140,10 @@ func (w *messageWalk) Message(a Address) (m StoredMessage, ok bool, err error) {
 	}
 	switch {
 	case w.inline.has(a):
-		m, err = readMessage(a, false, w.inline.value())
+		var value []byte
+		value, err = w.inline.it.TakeValue()
+		check(err)
+		m, err = takeMessage(a, false, value)
 	case w.parked.has(a):
 		m, err = readMessage(a, true, w.parked.value())
 	default:
@@ -274,19 +277,19 @@ func (l *lister) deliverable(a Address, withParked bool) (Deliverable, bool) {
 	return l.describe(a, parked), true
 }
 
-// valueOf returns the value of a message that exists. The cursor of those in place has been asked for it.
-func (l *lister) valueOf(a Address, parked bool) []byte {
+// cursorAt returns the cursor that stands on a message that exists. The cursor of those in place has been asked for it.
+func (l *lister) cursorAt(a Address, parked bool) *keyCursor {
 	if !parked {
-		return l.inline.value()
+		return &l.inline
 	}
 	if !l.parked.has(a) {
 		check(corruptf("message %s is not finished by group %d and does not exist", a, l.group.id))
 	}
-	return l.parked.value()
+	return &l.parked
 }
 
 func (l *lister) describe(a Address, parked bool) Deliverable {
-	h, err := readHead(l.valueOf(a, parked))
+	h, err := readHead(l.cursorAt(a, parked).head())
 	check(err)
 	d := Deliverable{Address: a, VisibleAt: h.visibleAt, Parked: parked, Size: int(h.size), Priority: h.priority}
 	if l.keys && len(h.key) > 0 {

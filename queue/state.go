@@ -32,7 +32,7 @@ const LevelForget = 3
 var initialOptions = QueueOptions{MaxBodyBytes: 1 << 20, MaxBytes: 16 << 30, MaxDelayMs: 30 * 24 * 3600 * 1000,
 	DedupMs: 5 * 60 * 1000, Partitions: 1}
 
-// Options of a QueueStateMachine are per process; they change nothing of what is stored.
+// Options of a QueueStateMachine are per process; they change nothing of what its readers see.
 type Options struct {
 	// ProducerCache bounds the producers kept decoded in memory.
 	//
@@ -43,6 +43,8 @@ type Options struct {
 	//
 	// Defaults to 64 MiB.
 	DedupFilterBytes int64
+	// References, if not nil, lets the store keep references to bodies in the Raft log in place of those bodies.
+	References *ReferenceOptions
 }
 
 // QueueStateMachine applies the six commands to one shard's key space, deterministically: what it stores and answers
@@ -258,6 +260,7 @@ func (s *QueueStateMachine) Apply(index Index, cmd []byte) (result Result, err e
 	if err != nil {
 		return Result{}, poison(index, cmd, err, nil)
 	}
+	w.tx.command = cmd
 	return s.apply(w, index, c), nil
 }
 
@@ -333,7 +336,9 @@ type tx struct {
 	b     *store.Batch
 	r     store.Reader // what is committed and, when the batch is indexed, its own writes
 	index Index
-	stamp Stamp
+	// command is the entry's bytes, into which the bodies of the decoded messages point.
+	command []byte
+	stamp   Stamp
 	// clamped: the clock could not follow the stamp, so nothing is forgotten by age.
 	clamped bool
 	meta    metaValue

@@ -469,14 +469,18 @@ func tailLen(m *Message) int {
 
 // fillMessage writes a whole value of len(head)+tailLen bytes into dst.
 func fillMessage(dst, head []byte, m *Message) {
-	out := append(dst[:0], head...)
-	out = putUint(out, uint64(len(m.Headers)))
-	for i := range m.Headers {
-		out = putString(out, m.Headers[i].Name)
-		out = putBytes(out, m.Headers[i].Value)
-	}
-	out = putBytes(out, m.Body)
+	out := append(putUpToBody(append(dst[:0], head...), m), m.Body...)
 	be.AppendUint32(out, crc32.Checksum(out, castagnoli))
+}
+
+// putUpToBody appends what a message value has between its head and the bytes of its body.
+func putUpToBody(dst []byte, m *Message) []byte {
+	dst = putUint(dst, uint64(len(m.Headers)))
+	for i := range m.Headers {
+		dst = putString(dst, m.Headers[i].Name)
+		dst = putBytes(dst, m.Headers[i].Value)
+	}
+	return putUint(dst, uint64(len(m.Body)))
 }
 
 func verifyChecksum(a Address, value []byte) error {
@@ -488,12 +492,16 @@ func verifyChecksum(a Address, value []byte) error {
 
 // readMessage decodes and verifies a whole value; the result aliases nothing.
 func readMessage(a Address, parked bool, value []byte) (StoredMessage, error) {
+	return takeMessage(a, parked, append([]byte(nil), value...))
+}
+
+// takeMessage is readMessage for a value that the caller gives up. The result points into that value.
+func takeMessage(a Address, parked bool, value []byte) (StoredMessage, error) {
 	if err := verifyChecksum(a, value); err != nil {
 		return StoredMessage{}, err
 	}
-	b := append([]byte(nil), value[:len(value)-4]...)
 	var h messageHead
-	r, err := h.read(b)
+	r, err := h.read(value[:len(value)-4])
 	if err != nil {
 		return StoredMessage{}, err
 	}

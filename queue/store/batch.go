@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"io"
 
@@ -17,6 +18,7 @@ type Batch struct {
 
 	set      kindBytes
 	disorder disorder
+	refs     batchReferences
 }
 
 func newBatch(h *Shard, b *pebble.Batch) *Batch { return &Batch{shard: h, space: h.space.Load(), b: b} }
@@ -61,16 +63,18 @@ func (b *Batch) DeleteRange(lower, upper []byte) {
 }
 
 // Get implements Reader on an indexed batch.
-func (b *Batch) Get(key []byte) ([]byte, bool, error) { return get(b.b, b.space, key) }
+func (b *Batch) Get(key []byte) ([]byte, bool, error) { return copyOf(b, key) }
 
 // View implements Reader on an indexed batch; f must not write to the batch.
-func (b *Batch) View(key []byte, f func([]byte) error) (bool, error) {
-	return view(b.b, b.space, key, f)
+func (b *Batch) View(key []byte, f func([]byte) error) (bool, error) { return b.view(key, true, f) }
+
+func (b *Batch) view(key []byte, whole bool, f func([]byte) error) (bool, error) {
+	return b.shard.viewIn(b.b, b.space, key, whole, f)
 }
 
 // NewIter implements Reader on an indexed batch. It does not see writes that come after it was made.
 func (b *Batch) NewIter(lower, upper []byte) (*Iter, error) {
-	return newIter(b.b, b.space, lower, upper)
+	return b.shard.newIterIn(b.b, b.space, lower, upper)
 }
 
 // Empty says whether nothing was written.
@@ -81,6 +85,10 @@ func (b *Batch) Bytes() int { return b.b.Len() }
 
 // Close drops the batch; it may be called after Commit and twice.
 func (b *Batch) Close() error {
+	if t := b.refs.tracker; t != nil {
+		b.refs.tracker = nil
+		t.endBatch(extent{})
+	}
 	if b.b == nil {
 		return nil
 	}
@@ -105,6 +113,9 @@ type Iter struct {
 	it    *pebble.Iterator
 	space *space
 	buf   []byte
+
+	bodies resolver
+	pinned *generation // nil if the iterator has no pin of its own
 }
 
 // First, Last, Next and Prev move, and say whether there is a key.
@@ -160,13 +171,45 @@ func (i *Iter) Valid() bool { return i.it.Valid() }
 func (i *Iter) Key() []byte { return i.it.Key()[prefixLen:] }
 
 // Value is the value, valid until the next move.
-func (i *Iter) Value() ([]byte, error) { return i.it.ValueAndErr() }
+func (i *Iter) Value() ([]byte, error) {
+	value, err := i.it.ValueAndErr()
+	if err != nil || i.bodies.generation == nil {
+		return value, err
+	}
+	return i.bodies.value(i.Key(), value)
+}
+
+// TakeValue is Value, but the result belongs to the caller.
+func (i *Iter) TakeValue() ([]byte, error) {
+	value, err := i.it.ValueAndErr()
+	if err != nil || !i.bodies.isReference(i.Key(), value) {
+		return bytes.Clone(value), err
+	}
+	i.bodies.whole = nil
+	value, err = i.bodies.value(i.Key(), value)
+	i.bodies.whole = nil
+	return value, err
+}
+
+// Head is Value for a caller that needs no message's body, and never reads the Raft log. The result may end where the
+// body would begin. wholeBytes is the length of the whole value.
+func (i *Iter) Head() (head []byte, wholeBytes int, err error) {
+	value, err := i.it.ValueAndErr()
+	if err != nil || i.bodies.generation == nil {
+		return value, len(value), err
+	}
+	return i.bodies.head(i.Key(), value)
+}
 
 // Err is the error that ended the walk, if one did.
 func (i *Iter) Err() error { return i.it.Error() }
 
 // Close releases the iterator and returns Err.
-func (i *Iter) Close() error { return i.it.Close() }
+func (i *Iter) Close() error {
+	i.pinned.unpin()
+	i.pinned = nil
+	return i.it.Close()
+}
 
 // pebbleReader is what a Pebble store, snapshot and batch share.
 type pebbleReader interface {
@@ -174,22 +217,23 @@ type pebbleReader interface {
 	NewIter(o *pebble.IterOptions) (*pebble.Iterator, error)
 }
 
-func get(r pebbleReader, sp *space, key []byte) ([]byte, bool, error) {
-	var out []byte
-	found, err := view(r, sp, key, func(v []byte) error {
-		out = append(make([]byte, 0, len(v)), v...)
+// copyOf implements Reader.Get by Reader.View.
+func copyOf(r Reader, key []byte) (value []byte, found bool, err error) {
+	found, err = r.View(key, func(v []byte) error {
+		value = append(make([]byte, 0, len(v)), v...)
 		return nil
 	})
-	return out, found, err
+	return value, found, err
 }
 
-func view(r pebbleReader, sp *space, key []byte, f func([]byte) error) (bool, error) {
+// get returns a copy of a value as it is stored.
+func get(r pebbleReader, sp *space, key []byte) ([]byte, bool, error) {
 	v, closer, err := lookup(r, sp, key)
 	if closer == nil {
-		return false, err
+		return nil, false, err
 	}
-	err = f(v)
-	return true, errors.Join(err, closer.Close())
+	v = append(make([]byte, 0, len(v)), v...)
+	return v, true, closer.Close()
 }
 
 // lookup returns a nil closer for a key that does not exist, and with every error.

@@ -8,7 +8,8 @@ import (
 )
 
 // MessageKind is the first byte of the keys that hold a shard's messages: most of its bytes, written once and in
-// ascending order. The store keeps these keys of a busy shard in tables of their own. It decides nothing else.
+// ascending order. The store keeps these keys of a busy shard in tables of their own, and only their values may
+// have references.
 const MessageKind = 0x02
 
 const (

@@ -48,6 +48,13 @@ func (f *flusher) wait(n uint64) {
 	<-done
 }
 
+// lastDurable returns the number up to which all commits are durable.
+func (f *flusher) lastDurable() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.durable
+}
+
 // force flushes even if every commit is durable.
 func (f *flusher) force() {
 	f.mu.Lock()

@@ -13,7 +13,8 @@ import (
 
 // Scrub reads the blocks of the live incarnation from the medium, past Pebble's cache and on Linux past the operating
 // system's, and checks their checksums. A table's filter and range deletions count as blocks of every shard in the
-// table. Scrub pins no files and leaves out what is flushed or compacted after its start.
+// table. Scrub pins no files and leaves out what is flushed or compacted after its start. It then reads the records
+// of the Raft log that the shard refers to.
 //
 // pace, unless nil, is told of the bytes read; its error ends the work and is returned. IsDamaged holds for a wrong
 // checksum, for a table that is missing or short, and for a block that the medium cannot read. ErrSuperseded says that
@@ -26,7 +27,16 @@ func (h *Shard) Scrub(pace func(bytes int) error) error {
 	if err == nil || IsDamaged(err) {
 		h.scrubbed.Store(known)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if pace == nil {
+		pace = func(int) error { return nil }
+	}
+	if err := h.VerifyReferences(0, pace); err != nil {
+		return fmt.Errorf("scrub shard %d: %w", h.id, err)
+	}
+	return nil
 }
 
 // ScrubDamaged scrubs only the tables in which damage was met, and tells of each open shard that has keys in a damaged

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -29,6 +30,8 @@ type Shard struct {
 	dirty atomic.Uint64
 	// scrubbed is how many damaged tables the store knew at the start of the last Scrub that came to a result.
 	scrubbed atomic.Int64
+	// generation is nil until the shard has or tries to write a reference.
+	generation atomic.Pointer[generation]
 
 	// mu is held for reading by Commit, for writing by what changes the incarnation.
 	mu      sync.RWMutex
@@ -84,6 +87,13 @@ func (h *Shard) Commit(b *Batch) error {
 	if b.disorder.worthSorting(b.Bytes()) {
 		b.b = sorted(h.store.db, b.b)
 	}
+	refs := b.refs
+	if b.refs.tracker = nil; refs.tracker != nil {
+		refs.tracker.record(b.b, refs.tracker.extent().extendedBy(refs.extent))
+		defer refs.tracker.endBatch(refs.extent)
+		// A restart applies the bodies again, so they count towards the next flush.
+		h.store.flush.unflushed.Add(int64(refs.bytes))
+	}
 	if err := h.commitLocked(b.take()); err != nil {
 		return fmt.Errorf("commit to shard %d: %w", h.id, err)
 	}
@@ -106,41 +116,68 @@ func (h *Shard) commitLocked(b *pebble.Batch) error {
 func (h *Shard) Sync() { h.store.flush.wait(h.dirty.Load()) }
 
 // Get implements Reader on what is committed now.
-func (h *Shard) Get(key []byte) ([]byte, bool, error) {
-	var out []byte
-	found, err := h.View(key, func(v []byte) error {
-		out = append(make([]byte, 0, len(v)), v...)
-		return nil
-	})
-	return out, found, err
-}
+func (h *Shard) Get(key []byte) ([]byte, bool, error) { return copyOf(h, key) }
 
 // View implements Reader on what is committed now.
-func (h *Shard) View(key []byte, f func([]byte) error) (bool, error) {
-	for {
-		sp := h.space.Load()
-		v, closer, err := lookup(h.store.db, sp, key)
-		if h.space.Load() != sp { // an install switched meanwhile: what was read may be the emptied incarnation
-			if closer != nil {
-				_ = closer.Close()
-			}
-			continue
+func (h *Shard) View(key []byte, f func([]byte) error) (bool, error) { return h.view(key, true, f) }
+
+func (h *Shard) view(key []byte, whole bool, f func([]byte) error) (bool, error) {
+	return h.viewIn(h.store.db, nil, key, whole, f)
+}
+
+// moment is the incarnation and the pinned generation of a reader that is about to take its view of the store.
+type moment struct {
+	space      *space
+	generation *generation
+}
+
+// now begins a read of an incarnation, which is the live one if fixed is nil.
+func (h *Shard) now(fixed *space) moment { return moment{cmp.Or(fixed, h.space.Load()), h.pin()} }
+
+// stillAt reports whether a view that was taken since now belongs to that moment. If an install has switched meanwhile,
+// the view may show the emptied incarnation. If the generation has ended, the view may show references that the pin
+// does not cover.
+func (h *Shard) stillAt(m moment, fixed *space) bool {
+	return m == moment{cmp.Or(fixed, h.space.Load()), h.generation.Load()}
+}
+
+func (m moment) resolver() resolver { return resolver{generation: m.generation, space: m.space} }
+
+// viewIn implements View and ViewHead for the store or a batch. fixed is as for now.
+func (h *Shard) viewIn(r pebbleReader, fixed *space, key []byte, whole bool, f func([]byte) error) (bool, error) {
+	m := h.now(fixed)
+	defer m.generation.unpin()
+	v, closer, err := lookup(r, m.space, key)
+	if !h.stillAt(m, fixed) {
+		if closer != nil {
+			_ = closer.Close()
 		}
-		if closer == nil {
-			return false, err
-		}
-		err = f(v)
-		return true, errors.Join(err, closer.Close())
+		return h.viewIn(r, fixed, key, whole, f)
 	}
+	if closer == nil {
+		return false, err
+	}
+	bodies := m.resolver()
+	err = bodies.pass(key, v, whole, f)
+	return true, errors.Join(err, closer.Close())
 }
 
 // NewIter implements Reader on what is committed now.
 func (h *Shard) NewIter(lower, upper []byte) (*Iter, error) {
+	return h.newIterIn(h.store.db, nil, lower, upper)
+}
+
+// newIterIn implements NewIter for the store or a batch. fixed is as for now.
+func (h *Shard) newIterIn(r pebbleReader, fixed *space, lower, upper []byte) (*Iter, error) {
 	for {
-		sp := h.space.Load()
-		it, err := newIter(h.store.db, sp, lower, upper)
-		if err != nil || h.space.Load() == sp {
-			return it, err
+		m := h.now(fixed)
+		it, err := newIter(r, m.space, lower, upper)
+		if err != nil {
+			m.generation.unpin()
+			return nil, err
+		}
+		if it.bodies, it.pinned = m.resolver(), m.generation; h.stillAt(m, fixed) {
+			return it, nil
 		}
 		_ = it.Close()
 	}
@@ -150,9 +187,11 @@ func (h *Shard) NewIter(lower, upper []byte) (*Iter, error) {
 //
 // Taken by Shard.Snapshot it is eventually file-only: once the memtables of its moment are flushed it pins files of the shard's range and no
 // longer the deleted versions of every shard's keys. So it may be held for as long as a receiver needs.
+// The Raft log retains the bodies that the snapshot refers to.
 type Snapshot struct {
-	es    pebbleSnapshot
-	space *space
+	es pebbleSnapshot
+	moment
+	closed atomic.Bool
 }
 
 // pebbleSnapshot is what both forms of Pebble's snapshots can do.
@@ -180,12 +219,11 @@ func (h *Shard) ReadSnapshot() *Snapshot {
 // snapshot takes one that shows the incarnation which was live at its moment, also beside an install that switches.
 func (h *Shard) snapshot(take func(*space) pebbleSnapshot) *Snapshot {
 	for {
-		sp := h.space.Load()
-		es := take(sp)
-		if h.space.Load() == sp {
-			return &Snapshot{es: es, space: sp}
+		s := &Snapshot{moment: h.now(nil)}
+		if s.es = take(s.space); h.stillAt(s.moment, nil) {
+			return s
 		}
-		_ = es.Close()
+		_ = s.Close()
 	}
 }
 
@@ -193,20 +231,37 @@ func (h *Shard) snapshot(take func(*space) pebbleSnapshot) *Snapshot {
 func (s *Snapshot) Incarnation() uint64 { return s.space.incarnation }
 
 // Get implements Reader.
-func (s *Snapshot) Get(key []byte) ([]byte, bool, error) { return get(s.es, s.space, key) }
+func (s *Snapshot) Get(key []byte) ([]byte, bool, error) { return copyOf(s, key) }
 
 // View implements Reader.
-func (s *Snapshot) View(key []byte, f func([]byte) error) (bool, error) {
-	return view(s.es, s.space, key, f)
+func (s *Snapshot) View(key []byte, f func([]byte) error) (bool, error) { return s.view(key, true, f) }
+
+func (s *Snapshot) view(key []byte, whole bool, f func([]byte) error) (bool, error) {
+	v, closer, err := lookup(s.es, s.space, key)
+	if closer == nil {
+		return false, err
+	}
+	bodies := s.resolver()
+	err = bodies.pass(key, v, whole, f)
+	return true, errors.Join(err, closer.Close())
 }
 
 // NewIter implements Reader. Close the iterator before the snapshot.
 func (s *Snapshot) NewIter(lower, upper []byte) (*Iter, error) {
-	return newIter(s.es, s.space, lower, upper)
+	it, err := newIter(s.es, s.space, lower, upper)
+	if err == nil {
+		it.bodies = s.resolver()
+	}
+	return it, err
 }
 
 // Close releases the snapshot.
-func (s *Snapshot) Close() error { return s.es.Close() }
+func (s *Snapshot) Close() error {
+	if !s.closed.Swap(true) {
+		s.generation.unpin()
+	}
+	return s.es.Close()
+}
 
 // DiskUsage estimates the bytes on disk of the live incarnation; what is not flushed is not counted.
 func (h *Shard) DiskUsage() (uint64, error) {

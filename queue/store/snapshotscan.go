@@ -49,14 +49,18 @@ func (p *scanPage) read(s *Snapshot, from []byte) (next []byte, err error) {
 		if err != nil {
 			return nil, errors.Join(err, it.Close())
 		}
-		p.data = append(p.data, it.Key()...)
-		p.ends = append(p.ends, len(p.data), len(p.data)+len(value))
-		p.data = append(p.data, value...)
+		p.add(it.Key(), value)
 	}
 	if err := it.Close(); err != nil {
 		return nil, err
 	}
 	return next, nil
+}
+
+func (p *scanPage) add(key, value []byte) {
+	p.data = append(p.data, key...)
+	p.ends = append(p.ends, len(p.data), len(p.data)+len(value))
+	p.data = append(p.data, value...)
 }
 
 func (p *scanPage) each(f func(key, value []byte) error) error {

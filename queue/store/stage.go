@@ -169,7 +169,7 @@ func (g *Stage) ReadSnapshot() (*Snapshot, error) {
 	if err := g.errLocked(); err != nil {
 		return nil, err
 	}
-	return &Snapshot{es: g.shard.store.reads.begin(g.shard.store.db), space: g.space}, nil
+	return &Snapshot{es: g.shard.store.reads.begin(g.shard.store.db), moment: moment{space: g.space}}, nil
 }
 
 // NewBatch starts a batch of the stage. Close it, or give it to Commit.

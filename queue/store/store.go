@@ -8,6 +8,7 @@
 //	shard u64 | 0               | 0x02       which incarnation is the shard's Stage
 //	shard u64 | 0               | 0x03       the mark that came with a stage's state
 //	shard u64 | 0               | 0x04       the host's note of a cold replica
+//	shard u64 | 0               | 0x05       the bounds of the shard's references to bodies in the Raft log
 //	0         | 0               | 0x01       the store's format version
 //
 // Shard 0 is reserved. Callers name keys relative to a shard's live incarnation, so an incarnation reaches no digest,
@@ -65,6 +66,8 @@ type Store struct {
 	damage damageList
 	busy   busyKinds
 
+	references trackerSet
+
 	removals removals
 	reads    shortReads
 	room     compactionRoom
@@ -96,6 +99,7 @@ func Open(dir string, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open store %s: %w", dir, err)
 	}
 	s := &Store{dir: dir, opts: opts, shards: make(map[uint64]*Shard)}
+	s.references.trackers = make(map[trackerKey]*referenceTracker)
 	s.closing, s.stop = context.WithCancel(context.Background())
 	backoff := newCompactionBackoff()
 	popts := s.pebbleOptions(backoff)
@@ -204,6 +208,9 @@ func (s *Store) Shard(id uint64) (*Shard, error) {
 	}
 	h := &Shard{store: s, id: id}
 	h.adoptLocked(p)
+	if err := h.loadReferences(); err != nil {
+		return nil, fmt.Errorf("shard %d: %w", id, err)
+	}
 	if _, ok := s.staged.Load(id); ok {
 		h.openStageLocked()
 	}
@@ -283,6 +290,10 @@ func (s *Store) delete(h *Shard) error {
 		return err
 	}
 	h.dead = true
+	if t := h.tracker(); t != nil {
+		t.deleted.Store(true)
+		t.shrink(extent{})
+	}
 	s.mu.Lock()
 	delete(s.shards, id)
 	s.mu.Unlock()

@@ -74,6 +74,7 @@ var rules = map[string]rule{
 	"queue/api/tierq/v1/tierqv1connect": {ours: []string{"queue/api/tierq/v1"}},
 	"queue/store":                       {},
 	"queue":                             {ours: []string{"queue/code", "queue/store"}},
+	"queue/internal/fakelog":            {ours: []string{"queue/store"}},
 	"queue/queuetest":                   {ours: []string{"queue", "queue/code", "queue/store"}},
 	"queue/replica":                     {ours: []string{"queue", "queue/store", "queue/code"}, dragonboat: true},
 	"queue/home":                        {ours: []string{"queue", "queue/code"}},
@@ -290,7 +291,7 @@ var rules = map[string]rule{
 	"test/internal/account": {ours: []string{"queue/client", "queue/code", "test/internal/rig"}},
 	"test/internal/advised": {ours: []string{"test/internal/runbook"}},
 	"test/internal/browser": {ours: []string{"test/internal/rig"}},
-	"test/internal/damage":  {ours: []string{"queue/store", "test/internal/rig"}},
+	"test/internal/damage":  {ours: []string{"queue/store", "test/internal/rig", "wal"}},
 	"test/internal/runbook": {},
 	"test/internal/sqsuser": {ours: []string{"queue/api/...", "queue/client", "test/internal/rig"}},
 }
