@@ -140,7 +140,17 @@ type Config struct {
 	// keep up need a quarter of it, and a replica that is away is waited for up to half of it.
 	//
 	// Defaults to an eighth of the data directory's disk, at most 2 GiB. Must be at least LeastLogBytes.
+	// Only a bound that is set includes the entries that are retained for the store's references.
 	MaxLogBytes uint64
+
+	// NoBodyReferences makes the store keep every message whole. Otherwise a body of at least MinReferenceBytes stays
+	// in the Raft log at first, and the store refers to it. Bodies that remain are copied into the store when they are
+	// between one and two times SpillAfter old. The hosts of a fleet may differ in all three settings.
+	//
+	// MinReferenceBytes defaults to 128, and SpillAfter to a minute. Neither may be negative.
+	NoBodyReferences  bool
+	MinReferenceBytes int
+	SpillAfter        time.Duration
 
 	// ProposeTimeout is the deadline of a proposal, read or catalog command whose context has none.
 	//
@@ -273,6 +283,8 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.ElectionTicks, 10)
 	setDefault(&c.HeartbeatTicks, 2)
 	setDefault(&c.SnapshotEntries, 20_000)
+	setDefault(&c.MinReferenceBytes, 128)
+	setDefault(&c.SpillAfter, time.Minute)
 	setDefault(&c.ProposeTimeout, 5*time.Second)
 	setDefault(&c.ReconcileInterval, 5*time.Second)
 	setDefault(&c.ReportInterval, 300*time.Millisecond)
@@ -319,6 +331,10 @@ func (c *Config) Validate() error {
 	if c.HeartbeatTicks < 1 || c.ElectionTicks < 5*c.HeartbeatTicks {
 		fail("Config.ElectionTicks: an election timeout of %d ticks is not at least 5 heartbeats of %d",
 			c.ElectionTicks, c.HeartbeatTicks)
+	}
+	if c.MinReferenceBytes < 0 || c.SpillAfter < 0 {
+		fail("Config.MinReferenceBytes and Config.SpillAfter: %d and %v must not be negative",
+			c.MinReferenceBytes, c.SpillAfter)
 	}
 	if c.MaxLogBytes != 0 && c.MaxLogBytes < LeastLogBytes {
 		fail("Config.MaxLogBytes: the log's bound of %d bytes is below %d", c.MaxLogBytes, LeastLogBytes)

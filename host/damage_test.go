@@ -60,6 +60,7 @@ func TestDamagedStore(t *testing.T) { fleettest.Run(t, testDamagedStore) }
 
 func testDamagedStore(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
+	f.tune = func(c *Config) { c.NoBodyReferences = true } // The damage is to be in a table.
 	f.startAll()
 	a, b := f.create(1, "a", 2, 1).Shards[0], f.create(2, "b", 2, 1).Shards[0]
 	for _, shard := range []uint64{a, b} {

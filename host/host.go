@@ -65,6 +65,7 @@ type RaftHost struct {
 	planner       *moves.Planner
 	isolation     *lifecycle.Isolation
 	compactor     *lifecycle.Compactor
+	spiller       *lifecycle.Spiller
 	runner        *lifecycle.Runner
 	catchUp       *catchup.Manager
 	reconciler    *reconcile.Reconciler
@@ -151,6 +152,7 @@ func (h *RaftHost) startTasks() {
 		h.storage.Disk.WatchStore(ctx, func() uint64 { s, _ := h.StoreHealth(); return s.DiskBytes })
 	})
 	h.tasks.Go(h.compactor.Run)
+	h.tasks.Go(h.spiller.Run)
 	h.tasks.Go(func(ctx context.Context) { h.storage.Lineage.Run(ctx, h.storage.Cache, h.peers) })
 	h.tasks.Go(h.storage.FreeDamagedLogs)
 	h.tasks.Go(h.isolation.Run)

@@ -2,6 +2,7 @@ package host
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -10,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/lni/dragonboat/v4/raftio"
-	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
@@ -31,6 +31,7 @@ type Salvage struct {
 	id     *datadir.Identity
 	view   *catalog.View
 	log    *wal.Log
+	bodies *salvagedBodies
 	store  *store.Store
 	stored []uint64 // the shards that the store has, ascending
 }
@@ -50,6 +51,9 @@ type SalvageShard struct {
 	NoLog     bool  // The log is gone, so the entries that the store had not flushed are lost.
 	Unborn    bool  // The partition was never used, as far as this host knows. It has no state to stream.
 	Damage    error // The stored state cannot be opened, so Replica is 0.
+	// LostBodies counts the messages whose bodies were only in the Raft log, and cannot be read there. Stream leaves
+	// them out.
+	LostBodies uint64
 }
 
 // OpenSalvage opens the data directory of a stopped host. A host that runs, or a directory that does not know its fleet's queues,
@@ -83,9 +87,13 @@ func OpenSalvage(dir string) (_ *Salvage, err error) {
 	if err := s.openLog(); err != nil {
 		return nil, err
 	}
+	if s.bodies, err = openSalvagedBodies(dir, s.log); err != nil {
+		return nil, err
+	}
 	if s.store, err = store.Open(filepath.Join(dir, datadir.StoreDir), store.Options{}); err != nil {
 		return s, err
 	}
+	s.store.AttachLog(s.bodies)
 	s.stored, err = s.store.Shards()
 	return s, err
 }
@@ -104,8 +112,8 @@ func explainDamagedLog(err error) error {
 	if !errors.Is(err, wal.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w: move the folder %s away to recover the store alone, which may lack the newest messages",
-		err, datadir.LogDir)
+	return fmt.Errorf("%w: move the folder %s away to recover the store alone, which may lack the newest messages; "+
+		"name it %s, so that the bodies in it are still read", err, datadir.LogDir, damagedLogDir)
 }
 
 // Close releases everything.
@@ -116,6 +124,9 @@ func (s *Salvage) Close() error {
 	}
 	if s.log != nil {
 		errs = append(errs, s.log.Close())
+	}
+	if s.bodies != nil {
+		errs = append(errs, s.bodies.close())
 	}
 	if s.lock != nil {
 		errs = append(errs, s.lock.Release())
@@ -180,6 +191,9 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 	}
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
 	out.Standing = storage.ReadStanding(s.dir, datadir.ReplicaKey{Shard: shard, Replica: uint64(r.ID)})
+	if out.LostBodies, err = countLostBodies(m.Shard()); err != nil {
+		return out, err
+	}
 	if !logged {
 		out.NoLog, out.Last = true, uint64(out.Applied)
 		return out, nil
@@ -241,7 +255,8 @@ func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) 
 
 func (s *Salvage) rebuild(sh SalvageShard, work string, use func(*queue.QueueStateMachine) error) (err error) {
 	errTail := errors.New("the log has further commands")
-	if sh.Applied > 0 && s.eachOfTail(sh, func(queue.Index, []byte) error { return errTail }) == nil {
+	if sh.Applied > 0 && sh.LostBodies == 0 &&
+		s.eachOfTail(sh, func(queue.Index, []byte) error { return errTail }) == nil {
 		m, err := openState(s.store, sh.Shard)
 		if err != nil {
 			return err
@@ -253,15 +268,21 @@ func (s *Salvage) rebuild(sh SalvageShard, work string, use func(*queue.QueueSta
 		return err
 	}
 	defer func() { err = errors.Join(err, st.Close()) }()
-	if err := s.copyState(sh.Shard, st); err != nil {
+	lost, err := s.copyState(sh.Shard, st)
+	if err != nil {
 		return err
 	}
 	m, err := openState(st, sh.Shard)
 	if err != nil {
 		return err
 	}
+	// The lost messages go first, so that no later command copies one. Their removal takes up some indexes.
+	shift, err := removeLost(m, lost)
+	if err != nil {
+		return err
+	}
 	err = s.eachOfTail(sh, func(index queue.Index, cmd []byte) error {
-		_, err := m.Apply(index, cmd)
+		_, err := m.Apply(index+shift, cmd)
 		return err
 	})
 	if err != nil {
@@ -295,35 +316,40 @@ func begin(sh SalvageShard, m *queue.QueueStateMachine) error {
 	return err
 }
 
-func (s *Salvage) copyState(shard uint64, to *store.Store) error {
+// copyState copies a shard into another store, with whole values. It returns the messages whose bodies are lost.
+func (s *Salvage) copyState(shard uint64, to *store.Store) (lost []queue.Address, _ error) {
 	from, err := s.store.Shard(shard)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	h, err := to.Shard(shard)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	into, err := h.BeginInstall()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	snap := from.Snapshot()
 	defer func() { _ = snap.Close() }()
 	it, err := snap.NewIter(nil, nil)
 	if err != nil {
-		return errors.Join(err, into.Abort())
+		return nil, errors.Join(err, into.Abort())
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var v []byte
-		if v, err = it.Value(); err == nil {
+		var blank bool
+		if v, blank, err = valueOrBlank(it); err == nil {
 			err = into.Set(it.Key(), v)
+		}
+		if blank {
+			lost = append(lost, queue.Address(binary.BigEndian.Uint64(it.Key()[1:])))
 		}
 	}
 	if err = errors.Join(err, it.Err(), it.Close()); err != nil {
-		return errors.Join(err, into.Abort())
+		return nil, errors.Join(err, into.Abort())
 	}
-	return into.Finish()
+	return lost, into.Finish()
 }
 
 // eachOfTail calls apply with the log's commands above what the store held.
@@ -354,7 +380,7 @@ func (s *Salvage) eachOfTail(sh SalvageShard, apply func(queue.Index, []byte) er
 			if list[i].Index != next {
 				return fmt.Errorf("the log of shard %d has entry %d where %d is due", sh.Shard, list[i].Index, next)
 			}
-			cmd, err := payload(&list[i])
+			cmd, err := wal.Payload(&list[i])
 			if err == nil && cmd != nil {
 				err = apply(queue.Index(next), cmd)
 			}
@@ -365,19 +391,6 @@ func (s *Salvage) eachOfTail(sh SalvageShard, apply func(queue.Index, []byte) er
 		}
 	}
 	return nil
-}
-
-// payload returns the command in an entry, nil for those that are the engine's own.
-func payload(e *raftpb.Entry) ([]byte, error) {
-	switch {
-	case e.IsConfigChange() || e.IsEmpty():
-		return nil, nil
-	case e.Type == raftpb.ApplicationEntry:
-		return e.Cmd, nil
-	case e.Type == raftpb.EncodedEntry && e.Cmd[0] == 0: // version 0, not compressed, no session
-		return e.Cmd[1:], nil
-	}
-	return nil, fmt.Errorf("its type %v, header % x, is not one that this version writes", e.Type, e.Cmd[:min(len(e.Cmd), 1)])
 }
 
 // Catalog returns the catalog as the stopped host last knew it.

@@ -209,13 +209,14 @@ func wireReplicas(h *RaftHost, pins *logpin.Table, wakeCatchUp task.Signal) {
 			return max(snapshots.Size(shard), note.StoredBytes)
 		},
 	}
-	h.runner, h.failures, h.isolation, h.compactor = lifecycle.New(h.env, lifecycle.Options{
+	h.runner, h.failures, h.isolation, h.compactor, h.spiller = lifecycle.New(h.env, lifecycle.Options{
 		Engine: h.engine, Storage: h.storage, Peers: h.peers, Roster: h.roster, Standings: h.standings,
 		Tracker: h.tracker, FirstElection: h.firstElection, Transfer: h.transfer, Quiescer: h.quiescer,
 		Summaries: h.cold.summaries, Transport: h.transport, Planner: h.planner, Pins: pins, WakeCatchUp: wakeCatchUp,
 		Config: lifecycle.Config{
 			SnapshotEntries: cfg.SnapshotEntries, LowSpaceBytes: cfg.LowSpaceBytes,
 			DedupFilterBytes: cfg.Memory.DedupFilterBytes, Installer: cfg.Installer,
+			NoBodyReferences: cfg.NoBodyReferences, MinReferenceBytes: cfg.MinReferenceBytes, SpillAfter: cfg.SpillAfter,
 			OnReplicaStarted: cfg.OnReplicaStarted, OnApplied: cfg.OnApplied, OnInstalled: cfg.OnInstalled,
 			OnLastEntry: cfg.OnLastEntry, OnCheckpoint: cfg.OnCheckpoint, OnWithheld: cfg.OnWithheld,
 			OnRepair: cfg.OnRepair, OnPoisoned: cfg.OnPoisoned, OnCooled: cfg.OnCooled,

@@ -150,6 +150,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		f.send("q", 1, queue.Message{Body: body})
 		f.cools()
 		n := f.full()[0]
+		f.awaitWholeValues(n, f.shard)
 		f.keysOn(n).Sync()
 		before := f.keysOn(n).Incarnation()
 		spoil(f.T, n, body, oneBit)

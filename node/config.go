@@ -110,6 +110,9 @@ type Config struct {
 	// MaxLogBytes bounds the entries in the host's Raft log. Defaults to an eighth of the data directory's disk, at
 	// most 2 GiB. Must be at least 4 MiB.
 	MaxLogBytes uint64 `yaml:"max_log_bytes"`
+	// NoBodyReferences makes this host write every message body into its store at once. By default a body stays in the
+	// Raft log for its first minutes, and the store refers to it.
+	NoBodyReferences bool `yaml:"no_body_references,omitempty"`
 	// MemoryBytes is the memory that the host may use, from which it sizes its caches and budgets. Run defaults to the
 	// least of GOMEMLIMIT, the cgroup's limit and the machine's memory, and also keeps the whole process within the
 	// figure. Open defaults to the largest sizes, and changes nothing of the process. Must be in [128 MiB, 1 PiB].

@@ -252,6 +252,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 	c.Single, c.NoSleep, c.RepairAfter = n.cfg.Single, n.cfg.NoSleep, n.cfg.RepairAfter
 	c.ColdAbove, c.ColdAfter, c.MaxRunning = n.cfg.coldAbove(), n.cfg.Cold.After, n.cfg.Cold.MaxRunning
 	c.SnapshotEntries, c.MaxLogBytes = uint64(n.cfg.CatchUp.LogEntries), n.cfg.MaxLogBytes
+	c.NoBodyReferences = n.cfg.NoBodyReferences
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)
 	for _, h := range n.cfg.Hosts {

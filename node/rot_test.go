@@ -25,6 +25,12 @@ func rotMessages() []queue.Message {
 
 // openRotFleet has its messages in table files, and also in the caches, which hide what happens to the files.
 func openRotFleet(t *testing.T, l layoutOf) *faultFleet {
+	more := l.config
+	l.config = func(c *Config) {
+		if c.NoBodyReferences = true; more != nil {
+			more(c)
+		}
+	}
 	f := openComparedFleet(t, l)
 	f.publishBatch(1, rotMessages())
 	f.requireEqual()

@@ -79,7 +79,7 @@ func TestForcedRecoverySavesEveryPartitionThatItCan(t *testing.T) {
 	})
 
 	run("damaged", withWitness, func(f *faultFleet) {
-		f.createQueue("two", queue.QueueOptions{Partitions: 2})
+		two := f.createQueue("two", queue.QueueOptions{Partitions: 2})
 		_, err := f.clientOf(testTenant).CreateGroup(f.ctx, &tierqv1.CreateGroupRequest{
 			Queue: "two", Name: "g", Config: &tierqv1.GroupConfig{Fair: true},
 		})
@@ -95,6 +95,9 @@ func TestForcedRecoverySavesEveryPartitionThatItCan(t *testing.T) {
 		}
 		f.publishTo("two", 0, 1, queue.Message{})
 		f.cools()
+		for _, shard := range two.Partitions {
+			f.awaitWholeValues(f.nodes[0], shard.Shard)
+		}
 		f.stop(0)
 		replaceInTables(f.T, f.configs[0].Data, middle, bytes.Repeat([]byte("?"), len(middle)))
 		dir, _, err := f.salvage()

@@ -44,6 +44,19 @@ func (s *PlanShard) NoCopy() bool { return s.Replica == 0 }
 
 // Warning says why the replica's state may be wrong; "" if no check has found a fault.
 func (s *PlanShard) Warning() string {
+	warning := s.stateWarning()
+	if s.LostBodies == 0 {
+		return warning
+	}
+	lost := fmt.Sprintf("%d messages are left out, because the Raft log that had their bodies is damaged or gone: "+
+		"if you have moved that log, put it into the data directory as wal.damaged", s.LostBodies)
+	if warning == "" {
+		return lost
+	}
+	return lost + "; " + warning
+}
+
+func (s *PlanShard) stateWarning() string {
 	switch {
 	case s.NoCopy() && s.from != nil && !s.leftOut:
 		return s.lostWarning()

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -56,6 +57,7 @@ func TestUpgrade(t *testing.T) {
 			last := full[len(full)-1]
 			u.takeOut(last)
 			u.staysAt(u.release.level) // although only upgraded full hosts run
+			last.Configure(wholeBodies)
 			u.bringBack(last, rig.Program(t))
 			u.reaches(presentLevel)
 			for _, witness := range u.Hosts[len(full):] {
@@ -72,13 +74,15 @@ func TestUpgrade(t *testing.T) {
 
 			require.Equal(t, "call back\n", u.oldCommand("receive", "reminders", "--wait", "20s", "--ack"))
 			if presentLevel == u.release.level && presentCatalog == u.release.catalog {
+				u.unconfigure(last, wholeBodies)
 				for _, h := range u.Hosts {
 					u.swap(h, rig.Flags.Release)
 				}
 			}
 			u.finish()
 			if presentCatalog > u.release.catalog {
-				u.returnAfterTheCatalog(full[0])
+				u.returnAfterTheCatalog(last)
+				u.returnToReferences(full[0])
 			}
 		})
 	}
@@ -240,6 +244,7 @@ func (u *upgrade) returnAfterTheCatalog(h *rig.Host) {
 		return err
 	})
 	h.Stop()
+	u.unconfigure(h, wholeBodies)
 	h.Program = rig.Flags.Release
 	h.Start()
 	rig.Eventually(u.T, rig.ReadyWithin, "the release stops its replica of the catalog", func() error {
@@ -251,6 +256,32 @@ func (u *upgrade) returnAfterTheCatalog(h *rig.Host) {
 	require.Error(u.T, h.Ready())
 	h.Kill()
 	h.Program = rig.Program(u.T)
+	h.Restart()
+	for _, name := range u.queues {
+		u.AwaitConverged(name)
+	}
+}
+
+// wholeBodies keeps a host from referring to bodies in its Raft log, so that a release can still open its directory.
+const wholeBodies = "no_body_references: true\n"
+
+func (u *upgrade) unconfigure(h *rig.Host, line string) {
+	raw, err := os.ReadFile(h.Config)
+	require.NoError(u.T, err)
+	require.NoError(u.T, os.WriteFile(h.Config, []byte(strings.Replace(string(raw), line, "", 1)), 0o600))
+}
+
+// returnToReferences runs the release on a directory whose store refers to the Raft log. The release would cut those
+// bodies from the log, so it must refuse the directory.
+func (u *upgrade) returnToReferences(h *rig.Host) {
+	h.Stop()
+	ctx, cancel := context.WithTimeout(u.T.Context(), rig.ReadyWithin)
+	defer cancel()
+	serve := exec.CommandContext(ctx, rig.Flags.Release, h.Verb(), "--config", h.Config)
+	serve.Dir = u.Dir
+	out, err := serve.CombinedOutput()
+	require.Error(u.T, err)
+	require.Contains(u.T, string(out), "identity.json has version 2, which this binary does not know")
 	h.Restart()
 	for _, name := range u.queues {
 		u.AwaitConverged(name)

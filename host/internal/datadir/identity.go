@@ -16,7 +16,13 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-const identityVersion = 1
+// The versions of a data directory. Part of the format.
+const (
+	identityVersion = 1
+	// referencesVersion is that of a directory whose store may refer to bodies in the Raft log. An older binary would
+	// cut those bodies from the log.
+	referencesVersion = 2
+)
 
 // Identity says to which host and fleet a data directory belongs. The zero value knows no fleet. Safe for concurrent
 // use.
@@ -122,6 +128,25 @@ func (i *Identity) SetFleet(fleet string, members []catalog.Replica) error {
 	return nil
 }
 
+// AllowsReferences reports whether AllowReferences has ever succeeded for the directory.
+func (i *Identity) AllowsReferences() bool { return i.get().Version == referencesVersion }
+
+// AllowReferences raises the directory's version, durably, so that older binaries refuse the directory.
+func (i *Identity) AllowReferences() error {
+	if i.AllowsReferences() {
+		return nil
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	next := i.get()
+	next.Version = referencesVersion
+	if err := writeIdentity(i.dir, next); err != nil {
+		return err
+	}
+	i.record.Store(&next)
+	return nil
+}
+
 // identityRecord is the content of the IdentityFile. The order of the fields is part of the format.
 type identityRecord struct {
 	Version int
@@ -162,7 +187,7 @@ func readIdentity(dir string) (identityRecord, error) {
 	if err := json.Unmarshal(b, &id); err != nil {
 		return identityRecord{}, fmt.Errorf("%s is damaged, restore it: %w", path, err)
 	}
-	if id.Version != identityVersion {
+	if id.Version != identityVersion && id.Version != referencesVersion {
 		return identityRecord{}, fmt.Errorf("%s has version %d, which this binary does not know: upgrade",
 			path, id.Version)
 	}

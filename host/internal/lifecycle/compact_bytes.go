@@ -34,7 +34,8 @@ func (c *Compactor) Run(ctx context.Context) {
 	var before, grown int64
 	for tick := 1; ctx.Err() == nil; tick++ {
 		task.Pause(ctx, sizeCheckEvery)
-		live, quiet := log.Sizes().LiveBytes, false
+		sizes, quiet := log.Sizes(), false
+		live := sizes.LiveBytes - sizes.CompactedBytes // The Spiller frees the entries that only the store needs.
 		before, grown = live, grown+max(live-before, 0)
 		if tick%quietTicks == 0 {
 			bound = c.disk.LogBound()
@@ -42,7 +43,11 @@ func (c *Compactor) Run(ctx context.Context) {
 		}
 		if low := c.disk.IsLow(); live > limitsOf(bound, 0, quiet, low).atDepth[keepForAll] {
 			logs, heldBytes := c.shardLogs(log)
-			for _, cut := range limitsOf(bound, heldBytes, quiet, low).plan(logs) {
+			limits := limitsOf(bound, heldBytes, quiet, low)
+			if c.disk.BoundsRetained() {
+				limits = limits.without(sizes.CompactedBytes, bound)
+			}
+			for _, cut := range limits.plan(logs) {
 				c.beginCompaction(log, cut)
 			}
 		}

@@ -46,6 +46,13 @@ func limitsOf(b storage.LogBound, heldBytes int64, quiet, lowDisk bool) logLimit
 	return l
 }
 
+// without takes the entries that only the store needs out of the limit for the whole log. They have at most a fifth of
+// the bound, so the limits of the lesser depths still fit.
+func (l logLimits) without(retainedBytes int64, b storage.LogBound) logLimits {
+	l.atDepth[keepForNone] -= min(retainedBytes, int64(b)/5)
+	return l
+}
+
 // shardLog says what a compaction could remove from one replica's log at each compactionDepth: the last index, and the
 // bytes.
 type shardLog struct {

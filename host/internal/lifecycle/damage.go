@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
@@ -45,6 +46,24 @@ func (f *Failures) ReadFailed(shard uint64, err error) {
 	if id, ok := f.engine.SelfReplica(shard); ok && isDamage(err) {
 		f.noteDamage(shard, id, err)
 	}
+}
+
+// checkReplay fails the start of a replica if a referenced record behind its snapshot record is damaged. The engine
+// would read that record at the start, only to skip it, and the damage would then cost the host its whole log. The
+// replica stays stopped, and is healed.
+func (r *Runner) checkReplay(key datadir.ReplicaKey) error {
+	log := r.engine.RaftLog()
+	shard, err := r.store.Shard(key.Shard)
+	if err != nil || log == nil {
+		return nil // If the shard does not open, the state machine reports that.
+	}
+	marks, _ := log.Marks(key.Shard, key.Replica)
+	if err = shard.VerifyReferences(marks.SnapshotIndex+1, nil); !isDamage(err) {
+		return nil // Any other error is left to the engine.
+	}
+	r.failures.noteDamage(key.Shard, queue.ReplicaID(key.Replica), err)
+	r.failures.add(key.Shard, &failure{err: err, permanent: true, damaged: true})
+	return err
 }
 
 // ScrubOnFault waits for background errors of the store, such as a compaction that meets a bad block. It then scans the

@@ -18,9 +18,10 @@ import (
 // machineOptions returns the options of a full replica's state machine, with the callbacks that report to the host.
 func (r *Runner) machineOptions(run *engine.Replica) replica.Options {
 	key := run.Key()
+	machine := queue.Options{DedupFilterBytes: r.cfg.DedupFilterBytes, References: r.spiller.referenceOptions(run)}
 	return replica.Options{
 		Store:       r.store,
-		Machine:     queue.Options{DedupFilterBytes: r.cfg.DedupFilterBytes},
+		Machine:     machine,
 		Installer:   checkedInstaller{r.cfg.Installer, key, r.Log, r.disk, r.store, r.outbound},
 		EvidenceDir: filepath.Join(r.DataDir, datadir.EvidenceDir),
 		OnOpen:      func(_, _ uint64, m *queue.QueueStateMachine) { r.opened(run, m) },

@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"time"
+
 	"github.com/tierq/tierq/host/internal/coldstart"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/election"
@@ -26,7 +28,9 @@ type Config struct {
 	SnapshotEntries, LowSpaceBytes uint64
 	DedupFilterBytes               int64
 	Installer                      replica.Installer
-	ManualHeal                     bool
+	ManualHeal, NoBodyReferences   bool
+	MinReferenceBytes              int
+	SpillAfter                     time.Duration
 
 	OnReplicaStarted func(shard uint64, replica queue.ReplicaID, r queue.Reader)
 	OnApplied        func(shard uint64, a queue.Applied)
@@ -62,9 +66,9 @@ type Options struct {
 	Config      Config
 }
 
-// New returns a Runner, and the Failures, Isolation and Compactor that the Runner uses. The caller must call the Run
-// method of each of these three, and set Runner.Revisit.
-func New(e *env.Env, o Options) (*Runner, *Failures, *Isolation, *Compactor) {
+// New returns a Runner, and the Failures, Isolation, Compactor and Spiller that the Runner uses. The caller must call
+// the Run method of each of these four, and set Runner.Revisit.
+func New(e *env.Env, o Options) (*Runner, *Failures, *Isolation, *Compactor, *Spiller) {
 	cfg, s := &o.Config, o.Storage
 	failures := &Failures{
 		Env: e, cfg: cfg, engine: o.Engine, store: s.Store, storeFaults: s.StoreFaults, wakeCatchUp: o.WakeCatchUp,
@@ -78,12 +82,15 @@ func New(e *env.Env, o Options) (*Runner, *Failures, *Isolation, *Compactor) {
 	compactor := &Compactor{
 		Env: e, cfg: cfg, engine: o.Engine, disk: s.Disk, peers: o.Peers, roster: o.Roster, pins: o.Pins,
 	}
+	spiller := &Spiller{
+		Env: e, cfg: cfg, engine: o.Engine, storage: s, roster: o.Roster, summaries: o.Summaries, failures: failures,
+	}
 	runner := &Runner{
 		Env: e, cfg: cfg, engine: o.Engine, disk: s.Disk, journal: s.Journal, store: s.Store, roster: o.Roster,
 		standings: o.Standings, tracker: o.Tracker, quiescer: o.Quiescer, firstElection: o.FirstElection,
 		inbound: o.Transport.Receiver, outbound: o.Transport.Sender, summaries: o.Summaries,
-		failures: failures, isolation: isolation, compactor: compactor,
+		failures: failures, isolation: isolation, compactor: compactor, spiller: spiller,
 	}
 	failures.stop = runner.Stop
-	return runner, failures, isolation, compactor
+	return runner, failures, isolation, compactor, spiller
 }

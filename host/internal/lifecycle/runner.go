@@ -51,6 +51,7 @@ type Runner struct {
 	failures      *Failures
 	isolation     *Isolation
 	compactor     *Compactor
+	spiller       *Spiller
 	summaries     *coldstart.Summaries
 	Revisit       func(shard uint64) // asks the reconciler to look at a shard; the owner sets it
 
@@ -81,6 +82,9 @@ func (r *Runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	}
 	if rec.Begun && own.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
 		if err := r.finishSwap(key); err != nil {
+			return err
+		}
+		if err := r.checkReplay(key); err != nil {
 			return err
 		}
 	}

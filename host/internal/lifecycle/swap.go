@@ -278,6 +278,10 @@ func (r *Runner) finishSwap(key datadir.ReplicaKey) error {
 	if err := log.SaveRecord(a); err != nil {
 		return fmt.Errorf("save the snapshot record of shard %d at index %d: %w", key.Shard, a.Index, err)
 	}
+	// The engine never reads below the record, and a healed replica's damaged entries must not stay in its log.
+	if err := log.Log.RemoveEntriesTo(key.Shard, key.Replica, a.Index); err != nil {
+		return err
+	}
 	return shard.ClearMark()
 }
 

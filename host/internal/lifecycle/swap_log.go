@@ -41,6 +41,15 @@ func (l AnchoredLog) fit(a Anchor) (logFit, error) {
 	if marks.SnapshotIndex >= a.Index {
 		return logCovers, nil
 	}
+	// The entry may lie in the damaged record that a heal is to get rid of. Raft's read of it would stop the host.
+	entry := wal.IndexRange{First: a.Index, Last: a.Index}
+	if err := l.Log.VerifyRetained(l.Key.Shard, l.Key.Replica, entry, nil); errors.Is(err, wal.ErrCorrupt) {
+		if marks.Commit >= a.Index {
+			return logMatches, nil
+		} else if marks.Last == a.Index {
+			return logLacks, nil
+		}
+	}
 	list, _, err := l.Log.IterateEntries(nil, 0, l.Key.Shard, l.Key.Replica, a.Index, a.Index+1, 1)
 	switch {
 	case err != nil:

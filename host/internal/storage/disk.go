@@ -28,6 +28,8 @@ const (
 	// host that runs only briefly on such a disk needs no reserve.
 	roomyBytes   = 4 << 30
 	reserveDelay = time.Minute
+	// leastSpillFree is the free space below which no body is copied from the Raft log into the store.
+	leastSpillFree = 8 << 20
 	// storeSizeInterval is how often the size of the store is measured.
 	storeSizeInterval = 2 * time.Second
 )
@@ -168,4 +170,25 @@ func (d *Disk) onSpace(r wal.SpaceReport) {
 func (d *Disk) LogBound() LogBound {
 	u, _ := d.Usage() // the size is 0 after an error
 	return NewLogBound(d.opts.MaxLogBytes, u.Total)
+}
+
+// RetainLimit returns how many bytes of the Raft log may be retained for the store's references, given how many are.
+func (d *Disk) RetainLimit(retained int64) int64 {
+	return retainLimit(d.opts.MaxLogBytes, d.Spare()+uint64(retained))
+}
+
+// BoundsRetained reports whether the retained entries count towards LogBound, as they do if the bound is configured.
+func (d *Disk) BoundsRetained() bool { return d.opts.MaxLogBytes != 0 }
+
+// SpillRoom returns how many of the wanted bytes the store may take for copies of bodies. A flush that finds the disk
+// full ends the process, so a spill gets an eighth of the free space, and nothing of a disk that is all but full.
+func (d *Disk) SpillRoom(wanted int) int {
+	u, err := d.Usage()
+	switch {
+	case err != nil || u.Total == 0:
+		return wanted
+	case u.Free < leastSpillFree:
+		return 0
+	}
+	return int(min(uint64(wanted), u.Free/8))
 }

@@ -10,6 +10,8 @@ const (
 	LeastLogBytes   = 4 << 20
 	defaultLogBytes = 2 << 30
 	defaultLogShare = 8 // The default is at most an eighth of the disk.
+	// defaultRetainBytes bounds the entries that are retained beyond the default bound, and so the log's index.
+	defaultRetainBytes = 16 << 30
 )
 
 // NewLogBound returns the configured limit, or the default for a disk if configured is 0. diskBytes is 0 if the disk's
@@ -31,3 +33,15 @@ func (b LogBound) segmentBytes() int64 {
 
 // HeldBytes returns how many bytes of the limit may be taken up by logs that are pinned for fetches.
 func (b LogBound) HeldBytes() int64 { return int64(b) / 4 * 3 }
+
+// retainLimit returns how many bytes of the log may be retained for the store's references. room is the disk space
+// above the line, with what is retained now. The bodies must later fit into the store, and the log's files hold up to
+// as much garbage again, so the references get a quarter of that room.
+//
+// A configured bound includes the retained entries. They get a fifth of it, which leaves room for the pinned logs.
+func retainLimit(configured, room uint64) int64 {
+	if configured != 0 {
+		return int64(min(configured/5, room/4))
+	}
+	return int64(min(defaultRetainBytes, room/4))
+}

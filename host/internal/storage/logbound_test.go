@@ -45,3 +45,19 @@ func TestManualLeavesRoomForLogAndReserve(t *testing.T) {
 		require.GreaterOrEqual(t, factor*int64(bound), files+fullReserveBytes, "a disk of %d GiB", diskGiB)
 	}
 }
+
+func TestRetainLimit(t *testing.T) {
+	for _, c := range []struct{ configured, room, limit uint64 }{
+		{0, 1 << 40, 16 << 30},
+		{0, 8 << 30, 2 << 30},
+		{0, 0, 0},
+		{500 << 20, 1 << 40, 100 << 20},
+		{500 << 20, 200 << 20, 50 << 20},
+	} {
+		limit := retainLimit(c.configured, c.room)
+		require.EqualValues(t, c.limit, limit, "%+v", c)
+		if b := LogBound(c.configured); b != 0 {
+			require.Less(t, limit+b.HeldBytes(), int64(b), "retained entries and pinned logs fit together")
+		}
+	}
+}

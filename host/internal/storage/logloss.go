@@ -52,7 +52,14 @@ func (s *Storage) OpenEngine(e *engine.Engine, hooks engine.Hooks, peers *peer.P
 	hooks.SegmentBytes, hooks.OnSpace, hooks.OnDamage = s.Disk.LogBound().segmentBytes(), s.Disk.onSpace, s.suspectLog
 	hooks.DiskFailed = s.crash.DiskFailed
 	r := logRecovery{Storage: s, engine: e, peers: peers, joiner: joiner}
-	return r.open(hooks)
+	if err := r.open(hooks); err != nil {
+		return err
+	}
+	if log := e.RaftLog(); log != nil && s.Store != nil {
+		s.Bodies = NewBodyLog(log)
+		s.Store.AttachLog(s.Bodies)
+	}
+	return nil
 }
 
 func (r *logRecovery) open(hooks engine.Hooks) error {

@@ -54,6 +54,8 @@ type Storage struct {
 	Store   *store.Store // nil on a witness host
 	// StoreFaults is notified when the store meets an error in the background.
 	StoreFaults task.Signal
+	// Bodies is set by OpenEngine. It is nil on a witness host, and with one of dragonboat's own logs.
+	Bodies *BodyLog
 
 	suspectOnce sync.Once // lets suspectLog act only once
 }

@@ -4,6 +4,9 @@ package damage
 
 import (
 	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
 	"path/filepath"
 	"testing"
 
@@ -11,26 +14,57 @@ import (
 
 	"github.com/tierq/tierq/queue/store"
 	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/wal"
 )
 
 // Message changes the last byte of the body of one stored message of a stopped host.
 func Message(t *testing.T, h *rig.Host, shard uint64) {
 	t.Helper()
-	s, err := store.Open(filepath.Join(h.Dir, "state"), store.Options{})
-	require.NoError(t, err)
+	require.NoError(t, FirstMessage(h.Dir, shard, false))
+}
+
+// FirstMessage changes the last byte of the body of a shard's first message, in the data directory of a stopped host.
+// The store has the changed message as a whole value afterwards. With validSum, that value's checksum fits the change.
+func FirstMessage(dataDir string, shard uint64, validSum bool) (err error) {
+	remains, err := wal.OpenRemains(filepath.Join(dataDir, "wal"))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, remains.Close()) }()
+	s, err := store.Open(filepath.Join(dataDir, "state"), store.Options{})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	s.AttachLog(readOnlyLog{Remains: remains})
 	space, err := s.Shard(shard)
-	require.NoError(t, err)
-	const kindMessage, sum = 0x02, 4 // queue/FORMAT.md#keys-and-values
-	it, err := space.NewIter([]byte{kindMessage}, []byte{kindMessage + 1})
-	require.NoError(t, err)
-	require.True(t, it.First())
-	value, err := it.Value()
-	require.NoError(t, err)
-	value = bytes.Clone(value)
-	value[len(value)-sum-1] ^= 1
+	if err != nil {
+		return err
+	}
+	it, err := space.NewIter([]byte{store.MessageKind}, []byte{store.MessageKind + 1})
+	if err != nil {
+		return err
+	}
+	defer it.Close()
+	if !it.First() {
+		return errors.New("the replica has no message")
+	}
+	value, err := it.TakeValue()
+	if err != nil {
+		return err
+	}
+	end := len(value) - crc32.Size // queue/FORMAT.md#keys-and-values
+	if value[end-1] ^= 1; validSum {
+		binary.BigEndian.PutUint32(value[end:], crc32.Checksum(value[:end], crc32.MakeTable(crc32.Castagnoli)))
+	}
 	b := space.NewBatch()
 	b.Set(bytes.Clone(it.Key()), value)
-	require.NoError(t, it.Close())
-	require.NoError(t, space.Commit(b))
-	require.NoError(t, s.Close())
+	return space.Commit(b)
 }
+
+// readOnlyLog lets a store read the bodies that it refers to.
+type readOnlyLog struct{ *wal.Remains }
+
+func (readOnlyLog) Retain(_, _ uint64, _ store.IndexRange) bool                     { return false }
+func (readOnlyLog) SetRetained(_, _ uint64, _ []store.IndexRange)                   {}
+func (readOnlyLog) Verify(_, _ uint64, _ store.IndexRange, _ func(int) error) error { return nil }
