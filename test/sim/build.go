@@ -44,6 +44,11 @@ func build(ctx context.Context, o options) (*program, error) {
 	if err := files.Apply(p.root, []overlay.Edit{embedded,
 		{File: settings, Old: `"SendQueueLength", 2048, 8192}`, New: `"SendQueueLength", 2048, sendQueueLength}`},
 		{File: settings, Old: "var softMu ", New: "var sendQueueLength uint64 = 8192\n\nvar softMu "},
+		// Each host has its own settings for references, which have no configuration key.
+		{File: "host/config.go", Old: "setDefault(&c.MinReferenceBytes, 128)",
+			New: "c.MinReferenceBytes, c.SpillAfter = tuneReferences(c.HostID); @"},
+		{File: "host/config.go", Old: "func setDefault[",
+			New: "var tuneReferences func(uint64) (int, time.Duration)\n\n@"},
 	}); err != nil {
 		return nil, err
 	}

@@ -31,7 +31,9 @@ func scenarios() map[string]func(*run) {
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }
 	}
-	sets := []map[string]func(*run){stories, grayStories, bootClockStories, standbyStories, revocationStories}
+	sets := []map[string]func(*run){
+		stories, grayStories, bootClockStories, standbyStories, revocationStories, referenceStories,
+	}
 	for _, set := range sets {
 		for name, story := range set {
 			all["story/"+name] = story

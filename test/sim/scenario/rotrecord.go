@@ -5,15 +5,12 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"time"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/test/internal/damage"
 )
 
 // changeRecord changes a finished message in one replica, as bad memory or a bug would: the store's blocks keep valid
@@ -31,46 +28,13 @@ func (u *users) changeRecord() {
 	u.terminate(h)
 	u.wrongState, u.looksValid = h, u.oneIn(2)
 	u.say("fault", "a message of %s changes on %v, valid checksum %v", q.name, h, u.looksValid)
-	h.Inspect(func() { u.must(changeFirstMessage(h.dataDir()+"/state", p.Shard, u.looksValid), "change a message") })
+	h.Inspect(func() { u.must(damage.FirstMessage(h.dataDir(), p.Shard, u.looksValid), "change a message") })
 	u.operating.Go(func() { u.mendReplica(q, h) })
 	u.lastChecks = append(u.lastChecks, func() {
 		if after := u.contents(u.client, q.name)[0]; !bytes.Equal(before.Body, after.Body) {
 			u.fail("G7: the changed message of %s has won", q.name)
 		}
 	})
-}
-
-func changeFirstMessage(dir string, shard uint64, validSum bool) (err error) {
-	const kindMessage, sumBytes = 0x02, 4 // queue/FORMAT.md#keys-and-values
-	s, err := store.Open(dir, store.Options{})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	space, err := s.Shard(shard)
-	if err != nil {
-		return err
-	}
-	it, err := space.NewIter([]byte{kindMessage}, []byte{kindMessage + 1})
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	if !it.First() {
-		return errors.New("the replica has no message")
-	}
-	value, err := it.Value()
-	if err != nil {
-		return err
-	}
-	value = bytes.Clone(value)
-	end := len(value) - sumBytes
-	if value[end-1] ^= 1; validSum {
-		binary.BigEndian.PutUint32(value[end:], crc32.Checksum(value[:end], crc32.MakeTable(crc32.Castagnoli)))
-	}
-	b := space.NewBatch()
-	b.Set(bytes.Clone(it.Key()), value)
-	return space.Commit(b)
 }
 
 // mendReplica compares the replicas of q until all are equal. If the fleet cannot tell that the one on h is wrong, the

@@ -26,6 +26,7 @@ var sweeps = map[string]func(*run) (u *users, operation func()){
 		return u, u.open
 	},
 	"boot-clock": sweepBootClock,
+	"spill":      sweepSpill,
 	"birth": func(r *run) (*users, func()) {
 		u, _ := withMessages(r, r.anySettings("FFW", "FFW", "FFF"))
 		return u, func() { u.send(u.awaitQueue(u.plainWorkload()), 1) }
