@@ -105,6 +105,8 @@ func (b *bench) measure(ctx context.Context, t *turn, r row) (figures, error) {
 			f, err = s.idle(ctx, m)
 		case waking:
 			f, err = s.wake(ctx, m)
+		case resting:
+			f, err = s.fillAndRest(ctx, m, b.rest)
 		default:
 			f, err = s.saturate(ctx, m, b.duration)
 		}
@@ -124,7 +126,9 @@ func (b *bench) consumeFor(r row) time.Duration {
 func (b *bench) limit(r row) time.Duration {
 	switch r.kind {
 	case filling:
-		return limitFor(time.Duration(r.preload+r.messages) * time.Second / slowestFill)
+		return limitFor(fillTime(r))
+	case resting:
+		return limitFor(fillTime(r) + b.rest)
 	case consuming:
 		return limitFor(b.consumeFor(r))
 	case idling:
@@ -136,6 +140,11 @@ func (b *bench) limit(r row) time.Duration {
 	default:
 		return limitFor(b.duration)
 	}
+}
+
+// fillTime is how long the slowest fill may take. A large body counts as several messages.
+func fillTime(r row) time.Duration {
+	return time.Duration((r.preload+r.messages)*max(1, r.bytes>>11)) * time.Second / slowestFill
 }
 
 // limitFor is the limit of a load that is measured for d.

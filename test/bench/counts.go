@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// counts are what the servers have done. They vary far less between runs than rates do. Only context switches are
-// known of every system.
-type counts struct{ raftMessages, fsyncs, switches, allocatedBytes float64 }
+// counts are what the servers have done. They vary far less between runs than rates do. Only context switches and
+// the bytes that reach the disk are known of every system.
+type counts struct{ raftMessages, fsyncs, switches, allocatedBytes, writtenBytes float64 }
 
 // The series of /metrics that counts are read from. The floor and the bare engine use TierQ's names.
 const (
@@ -31,6 +31,7 @@ func (c counts) since(from counts, messages int64) counts {
 	return counts{
 		raftMessages: (c.raftMessages - from.raftMessages) / n, fsyncs: (c.fsyncs - from.fsyncs) / n,
 		switches: (c.switches - from.switches) / n, allocatedBytes: (c.allocatedBytes - from.allocatedBytes) / n,
+		writtenBytes: (c.writtenBytes - from.writtenBytes) / n,
 	}
 }
 
@@ -44,12 +45,16 @@ func (c counts) String() string {
 		}
 		return strconv.FormatFloat(v, 'g', 2, 64)
 	}
-	return strings.Join([]string{text(c.raftMessages), text(c.fsyncs), text(c.switches), text(c.allocatedBytes)}, "; ")
+	return strings.Join([]string{
+		text(c.raftMessages), text(c.fsyncs), text(c.switches), text(c.allocatedBytes), text(c.writtenBytes),
+	}, "; ")
 }
 
 // counts sums the counters of all processes.
 func (s *servers) counts() (c counts, err error) {
 	for _, pid := range s.pids {
+		transfers, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // A kernel may lack this accounting.
+		c.writtenBytes += sumOf(transfers, "write_bytes:")
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid)) // The pattern is valid.
 		for _, thread := range threads {
 			status, err := os.ReadFile(thread)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,4 +31,35 @@ func fdatasyncP50(dir string) (time.Duration, error) {
 	}
 	slices.Sort(took)
 	return took[len(took)/2], nil
+}
+
+// eachFile calls f with the servers' regular files. A running server may remove a file meanwhile, which is skipped.
+func (s *servers) eachFile(f func(path string)) {
+	_ = filepath.WalkDir(s.dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			f(path)
+		}
+		return nil
+	})
+}
+
+// evict takes the servers' files out of the page cache, so that a backlog is read from the disk.
+func (s *servers) evict() {
+	s.eachFile(func(path string) {
+		if f, err := os.Open(path); err == nil {
+			_ = unix.Fdatasync(int(f.Fd()))
+			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+			_ = f.Close()
+		}
+	})
+}
+
+// diskBytes is the space that the files of all servers take.
+func (s *servers) diskBytes() (bytes int64) {
+	s.eachFile(func(path string) {
+		if info := new(unix.Stat_t); unix.Stat(path, info) == nil {
+			bytes += info.Blocks * 512
+		}
+	})
+	return bytes
 }

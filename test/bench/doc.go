@@ -19,19 +19,22 @@
 // # Parts
 //
 //   - short: rows of a few seconds, with one synchronous producer, 1,024 publishes in flight, or a fixed rate.
-//   - backlog: one queue is filled with 2 GiB in messages of 1 KiB, and is then consumed. The consumer's clock starts
-//     at the first delivery. A consumer that is not done after -consume gets its rate so far, with a note.
+//   - backlog: one queue is filled with 2 GiB in messages of 1 KiB, and is then consumed from the disk. The same
+//     follows with messages of 64 KiB. The consumer's clock starts at the first delivery. A consumer that is not done
+//     after -consume gets its rate so far, with a note.
 //   - crowd: 1,000 clients with connections of their own publish single messages to 8 queues. The result is the
 //     highest rate that holds for 60 s.
 //   - features: for each feature, such as dedup ids or key order, a queue is filled with 150,000 messages and then
 //     drained for at most -duration. Each fill waits up to 5 s for the servers to be idle. The report sets each rate
 //     against that of plain messages.
 //
-// Three more parts take minutes each, and run only if -rows names them:
+// Four more parts take minutes each, and run only if -rows names them:
 //
 //   - large: delays and dedup ids at ten times that size, the ids after 5,000,000 others.
 //   - idle: the CPU of a fleet, 20 s after 9,000 queues were created.
 //   - cold: how late 5,000 delayed messages come that are due within a minute, in 2,000 cold queues.
+//   - disk: one queue is filled with JSON, while another one moves 2,000 messages a second. The note has the peak of
+//     the servers' disk space, and their space after ten minutes without load.
 //
 // The systems take turns in each part of each round, and another system goes first in each round. Only one system runs
 // at a time, and each turn starts with an empty directory. TierQ and the older TierQ take all parts, and JetStream the
@@ -40,9 +43,9 @@
 //
 // # The load
 //
-// Bodies are random and differ from each other, so no store gains by compression. Before the clock starts, every client
-// has connected and published once, and the consumers have handled those messages. A timed row then warms up for a
-// third of its time, at most 2 s.
+// Bodies are random and differ from each other, so no store gains by compression, except in the part disk. Before the
+// clock starts, every client has connected and published once, and the consumers have handled those messages. A timed
+// row then warms up for a third of its time, at most 2 s.
 //
 // The load shares the cores with the servers, so it is kept cheap. It has a heap floor, and it starts no goroutine for
 // a publish: each driver hears of confirmations in the cheapest way that its library offers. TierQ is built as it is
@@ -50,9 +53,9 @@
 // is driven by its own client. Every row gives the CPU time of a message, for the servers and for the load, over the
 // measured part only. The load's figure includes the system's client library.
 //
-// Every row also gives the servers' counts for a message: Raft messages received, fsyncs of the log, context switches
-// and bytes allocated. Counts vary far less than rates, so judge a change by both. Of other brokers, only the context
-// switches are known.
+// Every row also gives the servers' counts for a message: Raft messages received, fsyncs of the log, context switches,
+// bytes allocated and bytes written to the disk. Counts vary far less than rates, so judge a change by both. Of other
+// brokers, only the context switches and the written bytes are known.
 //
 // A row with a rate is an open loop. Each message is due at a fixed time, whatever has been answered, and its latency
 // runs from that time until a handler has it. A stalled client therefore cannot hide a stall.

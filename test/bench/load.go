@@ -95,6 +95,9 @@ func (s *stage) empty(ctx context.Context, m *meter, d time.Duration) (figures, 
 	if f := s.row.feature; f != nil {
 		_ = pause(ctx, f.settle) // await reports it
 	}
+	if s.row.part == partBacklog {
+		s.servers.evict()
+	}
 	s.consume()
 	if !await(ctx, drainTime, func() bool { return s.delivered.Load() > 0 }) {
 		return figures{}, fmt.Errorf("nothing was delivered within %v", drainTime)

@@ -80,11 +80,11 @@ func (b *bench) writeTurn(rows []row) error {
 }
 
 // fields lists an outcome for JSON. failure stands for its error.
-func (o *outcome) fields(failure *string) *[14]any {
+func (o *outcome) fields(failure *string) *[15]any {
 	c := &o.counts
 	return &[...]any{
 		failure, &o.note, &o.rate, &o.p50, &o.p99, &o.worst, &o.cores, &o.peakBytes, &o.serverCPU, &o.loadCPU,
-		&c.raftMessages, &c.fsyncs, &c.switches, &c.allocatedBytes,
+		&c.raftMessages, &c.fsyncs, &c.switches, &c.allocatedBytes, &c.writtenBytes,
 	}
 }
 

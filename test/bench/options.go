@@ -15,9 +15,10 @@ import (
 
 // options are the command's flags.
 type options struct {
-	tierq, old, only, rows, profiles string
-	duration, crowd, consume, rtt    time.Duration
-	rounds, clients, fillMiB, rate   int
+	tierq, old, only, rows, profiles    string
+	duration, crowd, consume, rtt, rest time.Duration
+	rounds, clients, fillMiB, rate      int
+	tls                                 bool
 
 	// args are the flags as they were given. The rest is for the older client (oldload.go).
 	args                                      []string
@@ -37,12 +38,14 @@ func parseOptions(args []string, out io.Writer) (*options, error) {
 	f.StringVar(&o.only, "only", "", "only these of tierq, 2+1, http2, 1gib, old, nats, rabbit, redis, engine, floor, "+
 		"with commas between; all but tierq, old and nats take the parts after short only if they are named here")
 	f.StringVar(&o.rows, "rows", "", "only these of the parts "+strings.Join(parts, ", ")+", or rows with this in "+
-		"their name; a comma without a space after it separates choices; large, idle and cold run only if chosen")
+		"their name; a comma without a space after it separates choices; large, idle, cold and disk run only if chosen")
 	f.DurationVar(&o.rtt, "rtt", 0, "add this time to every round trip, between hosts and to clients; needs root")
 	f.IntVar(&o.rounds, "rounds", 1, "how often all rows are repeated; the median counts")
 	f.DurationVar(&o.duration, "duration", 3*time.Second, "how long each short row is measured, after its warm-up")
 	f.IntVar(&o.fillMiB, "fill", 2048, "the backlog, in MiB; 0 leaves it out")
 	f.DurationVar(&o.consume, "consume", time.Minute, "how long the backlog is consumed at most")
+	f.DurationVar(&o.rest, "rest", 10*time.Minute, "how long the hosts of the part disk are left alone")
+	f.BoolVar(&o.tls, "tls", false, "TierQ uses TLS between its hosts and to its clients; the other systems do not")
 	f.IntVar(&o.clients, "clients", 1000, "clients of the crowd; 0 leaves it out")
 	f.DurationVar(&o.crowd, "crowd", time.Minute, "how long the crowd's rate must hold")
 	f.IntVar(&o.rate, "rate", 0, "run the crowd at this many messages a second for the time of -crowd, "+
@@ -73,12 +76,13 @@ func (o *options) checkBounds() error {
 	}
 	return errors.Join(noCrowd,
 		between("-rounds", o.rounds, 1, 100),
-		between("-fill", o.fillMiB, 0, 8192),
+		between("-fill", o.fillMiB, 0, 16<<10),
 		between("-clients", o.clients, 0, 10_000),
 		between("-rate", o.rate, 0, rateAt(topStep)),
 		between("-rtt", o.rtt, 0, 100*time.Millisecond),
 		between("-duration", o.duration, shortest, longest),
 		between("-consume", o.consume, shortest, longest),
+		between("-rest", o.rest, shortest, longest),
 		between("-crowd", o.crowd, shortest, longest))
 }
 

@@ -24,11 +24,12 @@ func TestBadFlagsNameTheFlag(t *testing.T) {
 }
 
 func TestChooseRows(t *testing.T) {
-	const fill, backlog = "1 KiB over a fill of 2 GiB", "consuming a backlog of 2 GiB"
+	const fill, backlog = "1 KiB over a fill of 2 GiB", "consuming a backlog of 2 GiB, 1 KiB"
+	const largeFill, largeBacklog = "64 KiB over a fill of 2 GiB", "consuming a backlog of 2 GiB, 64 KiB"
 	for flag, want := range map[string][]string{
-		"-rows=backlog,crowd":      {fill, backlog, "1,000 clients, highest rate"},
-		"-rows=consuming":          {fill, backlog},
-		"-rows=publish, 48,fill":   {"publish, 48 queues", fill},
+		"-rows=backlog,crowd":      {fill, backlog, largeFill, largeBacklog, "1,000 clients, highest rate"},
+		"-rows=consuming":          {fill, backlog, largeFill, largeBacklog},
+		"-rows=publish, 48,fill":   {"publish, 48 queues", fill, largeFill},
 		"-rows=10,000/s,1 synchro": {"publish, 1 synchronous producer", "the same at 10,000/s, due to handled"},
 		"-rows=drain: three,idle":  {"send: three priorities", "drain: three priorities", idleRow.name},
 		"-rate=3000":               {"1,000 clients at 3,000/s"},

@@ -34,9 +34,8 @@ func (r report) write(w io.Writer) {
 	r.figureTable(w, "CPU of a message, µs: servers + load", func(f figures) string {
 		return micros(f.serverCPU) + " + " + micros(f.loadCPU)
 	})
-	r.figureTable(w, "for a message: Raft messages; fsyncs; context switches; bytes allocated", func(f figures) string {
-		return f.counts.String()
-	})
+	r.figureTable(w, "for a message: Raft messages; fsyncs; context switches; bytes allocated; bytes to the disk",
+		func(f figures) string { return f.counts.String() })
 	r.figureTable(w, "CPU of all servers, peak memory of the largest", figures.usage)
 	fmt.Fprintln(w)
 	for _, line := range slices.Concat(r.ownRatios(), r.goal(), r.notes()) {

@@ -113,6 +113,7 @@ func median(rounds []outcome) (f figures, ok bool) {
 			fsyncs:         nth(good, middle, func(o outcome) float64 { return o.counts.fsyncs }),
 			switches:       nth(good, middle, func(o outcome) float64 { return o.counts.switches }),
 			allocatedBytes: nth(good, middle, func(o outcome) float64 { return o.counts.allocatedBytes }),
+			writtenBytes:   nth(good, middle, func(o outcome) float64 { return o.counts.writtenBytes }),
 		},
 	}, true
 }

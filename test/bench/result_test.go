@@ -42,9 +42,10 @@ func TestPercentiles(t *testing.T) {
 func TestCountsAreForOneMessage(t *testing.T) {
 	page := []byte("# HELP a_total x\na_total 1.5e+03\na_total_more 7\na_total{b=\"c\"} 9\n")
 	require.Equal(t, 1500.0, sumOf(page, "a_total"))
-	c := counts{raftMessages: 900, switches: 7500, allocatedBytes: 5e6}.since(counts{raftMessages: 100}, 100)
-	require.Equal(t, "8; –; 75; 50,000", c.String())
-	require.Equal(t, "0.011; 10; 100; –", counts{raftMessages: 0.0112, fsyncs: 9.97, switches: 99.7}.String())
+	c := counts{raftMessages: 900, switches: 7500, allocatedBytes: 5e6, writtenBytes: 3e5}
+	c = c.since(counts{raftMessages: 100}, 100)
+	require.Equal(t, "8; –; 75; 50,000; 3,000", c.String())
+	require.Equal(t, "0.011; 10; 100; –; –", counts{raftMessages: 0.0112, fsyncs: 9.97, switches: 99.7}.String())
 }
 
 func TestPausesAreNamed(t *testing.T) {

@@ -16,9 +16,10 @@ const (
 	partLarge    = "large"
 	partIdle     = "idle"
 	partCold     = "cold"
+	partDisk     = "disk"
 )
 
-var parts = []string{partShort, partBacklog, partCrowd, partFeatures, partLarge, partIdle, partCold}
+var parts = []string{partShort, partBacklog, partCrowd, partFeatures, partLarge, partIdle, partCold, partDisk}
 
 // kind is the way in which a row loads a system.
 type kind int
@@ -32,6 +33,7 @@ const (
 	searching               // open loops, for the highest rate that holds
 	idling                  // no messages
 	waking                  // delayed messages in cold queues
+	resting                 // a backlog of JSON beside a busy queue, and then no load
 )
 
 // row is one kind of work.
@@ -78,11 +80,15 @@ func allRows(o *options) []row {
 			consume: true, rate: 1000},
 	}
 	if o.fillMiB > 0 {
-		fill := row{part: partBacklog, kind: filling, bytes: 1024, queues: 1, messages: o.fillMiB << 10}
-		fill.name = "1 KiB over a fill of " + mebibytes(o.fillMiB)
-		backlog := fill
-		backlog.name, backlog.kind = "consuming a backlog of "+mebibytes(o.fillMiB), consuming
-		rows = append(rows, fill, backlog)
+		for _, kib := range []int{1, 64} {
+			fill := row{part: partBacklog, kind: filling, bytes: kib << 10, queues: 1, messages: o.fillMiB << 10 / kib}
+			fill.name = fmt.Sprintf("%d KiB over a fill of %s", kib, mebibytes(o.fillMiB))
+			backlog := fill
+			backlog.kind = consuming
+			backlog.name = fmt.Sprintf("consuming a backlog of %s, %d KiB", mebibytes(o.fillMiB), kib)
+			rows = append(rows, fill, backlog)
+		}
+		rows = append(rows, diskRow(o))
 	}
 	if o.clients > 0 {
 		rows = append(rows, crowdRow(o))

@@ -25,8 +25,8 @@ type servers struct {
 	fail context.CancelCauseFunc
 	// admins are the addresses at which the servers give their metrics and Go's CPU profiles, if they do.
 	admins []string
-	// config is added to the configuration of TierQ's hosts.
-	config string
+	// config is added to the configuration of TierQ's hosts, and apiConfig to that of the full ones.
+	config, apiConfig string
 
 	pids    []int
 	running sync.WaitGroup

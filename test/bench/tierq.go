@@ -19,11 +19,15 @@ import (
 // handlers is the concurrency of a consumer.
 const handlers = 16
 
+// settleTime is how long a fleet is left alone after it has formed.
+const settleTime = 1500 * time.Millisecond
+
 // setup is how a system runs TierQ.
 type setup struct {
 	binary    *string // is read at the start, because the program may be built after the systems are chosen
 	witnesses uint32
 	noUpgrade bool
+	tls       bool
 	config    string // further lines of each host's file
 }
 
@@ -31,7 +35,7 @@ type setup struct {
 type tierq struct {
 	setup
 	version string
-	addrs   []string
+	options client.Options
 	client  *client.Client
 	crowd   []*client.Client
 	row     int
@@ -83,10 +87,15 @@ func (u setup) start(ctx context.Context, s *servers) (peer, error) {
 	}
 	t := &tierq{setup: u, version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
 	s.config += u.config
-	if t.addrs, err = startHosts(s, binary, int(u.witnesses)); err != nil {
+	if t.options.NoUpgrade = u.noUpgrade; u.tls {
+		if t.options.TLS, err = s.secure(); err != nil {
+			return nil, err
+		}
+	}
+	if t.options.Addrs, err = startHosts(s, binary, int(u.witnesses)); err != nil {
 		return nil, err
 	}
-	if t.client, err = client.New(client.Options{Addrs: t.addrs, NoUpgrade: u.noUpgrade}); err != nil {
+	if t.client, err = client.New(t.options); err != nil {
 		return nil, err
 	}
 	t.crowdLane = newLane(1 << 18)
@@ -94,6 +103,8 @@ func (u setup) start(ctx context.Context, s *servers) (peer, error) {
 		t.Close()
 		return nil, err
 	}
+	// A new fleet uses its newest formats only once the hosts have told each other their versions.
+	_ = pause(ctx, settleTime) // The first row reports it.
 	return t, nil
 }
 
@@ -111,10 +122,11 @@ func startHosts(s *servers, binary string, witnesses int) (addrs []string, err e
 		}
 	}
 	for _, h := range fleet {
+		config := s.config
 		if s.admins = append(s.admins, h.Admin); h.API != "" {
-			addrs = append(addrs, h.API)
+			addrs, config = append(addrs, h.API), config+s.apiConfig
 		}
-		if err := s.write(h.Config, s.config+h.YAML("warn", fleet)); err != nil {
+		if err := s.write(h.Config, config+h.YAML("warn", fleet)); err != nil {
 			return nil, err
 		}
 		if err := s.run(h.Dir, nil, binary, h.Verb(), "--config", s.path(h.Config)); err != nil {
@@ -173,7 +185,7 @@ func (t *tierq) Connect(_ context.Context, clients int) error {
 	closeClients(t.crowd)
 	t.crowd = nil
 	for range clients {
-		c, err := client.New(client.Options{Addrs: t.addrs, NoUpgrade: t.noUpgrade})
+		c, err := client.New(t.options)
 		if err != nil {
 			return err
 		}
