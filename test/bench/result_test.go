@@ -59,7 +59,7 @@ func TestPausesAreNamed(t *testing.T) {
 func TestOutcomesPassBetweenBuilds(t *testing.T) {
 	sent := turnResults{Version: "1", Outcomes: []outcome{{err: errRefused}, {figures: figures{
 		rate: 1, p50: 2, p99: 3, worst: 4, cores: 5, peakBytes: 6, serverCPU: 7, loadCPU: 8,
-		counts: counts{9, 10, 11, 12}, note: "late",
+		counts: counts{9, 10, 11, 12, 13}, note: "late",
 	}}}}
 	data, err := json.Marshal(sent)
 	require.NoError(t, err)
