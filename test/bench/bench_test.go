@@ -14,7 +14,7 @@ import (
 func TestEveryRowMeasuresTheSystemsRate(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		fast, slow := &fake{each: time.Millisecond}, &fake{each: 2 * time.Millisecond}
-		r := runFakes(t, "-rows=publish,fill|-fill=2", fast.system(subject), slow.system("nats"))
+		r := runFakes(t, "-rows=publish,1 KiB over|-fill=2", fast.system(subject), slow.system("nats"))
 		require.Len(t, r.rows, 8)
 		for n, row := range r.rows {
 			require.InEpsilon(t, 1000, r.first(subject, n).rate, 0.01, row.name)
