@@ -140,10 +140,12 @@ func TestBodiesThatGetNoReference(t *testing.T) {
 	fleettest.Case(t, "on a single server", func(t *testing.T) {
 		single := layoutOf{full: 1, config: func(c *Config) { c.Single = true }}
 		f := &referringFleet{faultFleet: openFaultFleet(t, single, time.Minute), random: rand.NewChaCha8([32]byte{})}
-		require.Never(f, func() bool {
+		began := time.Now()
+		f.eventually("two seconds of publishes, in which a fleet would begin to write references", func() bool {
 			f.add(1, 1000)
-			return f.refers(f.nodes[0])
-		}, 2*time.Second, 100*time.Millisecond)
+			require.False(f, f.refers(f.nodes[0]))
+			return time.Since(began) > 2*time.Second
+		})
 	})
 }
 
