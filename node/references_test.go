@@ -169,12 +169,12 @@ func TestForcedRecoveryReadsBodiesFromADamagedLog(t *testing.T) {
 		}
 		butOne, warnings, err := f.salvage()
 		require.NoError(f, err)
-		require.Regexp(f, `^1 messages are left out`, warnings)
+		require.Regexp(f, `^the recovery leaves out 1 of the messages`, warnings)
 
 		require.NoError(f, os.Rename(damaged, filepath.Join(f.TempDir(), "gone")))
 		withoutLog, warnings, err := f.salvage()
 		require.NoError(f, err)
-		require.Contains(f, warnings, "messages are left out")
+		require.Contains(f, warnings, "the recovery leaves out")
 
 		f.start(0)
 		require.EqualValues(f, all-1, f.restored(butOne, "q", "a").Messages)

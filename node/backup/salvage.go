@@ -48,8 +48,8 @@ func (s *PlanShard) Warning() string {
 	if s.LostBodies == 0 {
 		return warning
 	}
-	lost := fmt.Sprintf("%d messages are left out, because the Raft log that had their bodies is damaged or gone: "+
-		"if you have moved that log, put it into the data directory as wal.damaged", s.LostBodies)
+	lost := fmt.Sprintf("the recovery leaves out %d of the messages, because the Raft log with their bodies is "+
+		"damaged or gone: if you have moved that log, put it into the data directory as wal.damaged", s.LostBodies)
 	if warning == "" {
 		return lost
 	}
