@@ -52,9 +52,8 @@ func (c counts) String() string {
 
 // counts sums the counters of all processes.
 func (s *servers) counts() (c counts, err error) {
+	c.writtenBytes = deviceWrittenBytes(s.dir)
 	for _, pid := range s.pids {
-		transfers, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // A kernel may lack this accounting.
-		c.writtenBytes += sumOf(transfers, "write_bytes:")
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid)) // The pattern is valid.
 		for _, thread := range threads {
 			status, err := os.ReadFile(thread)

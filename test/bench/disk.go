@@ -1,10 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -62,4 +65,21 @@ func (s *servers) diskBytes() (bytes int64) {
 		}
 	})
 	return bytes
+}
+
+// deviceWrittenBytes returns how much has been written to the block device of a directory, or 0 if that is not known.
+// A process's own count would be far too high, because Linux charges it a whole huge page for each small write.
+func deviceWrittenBytes(dir string) float64 {
+	const sectorsWritten, sectorBytes = 6, 512 // The field and its unit are part of Linux's ABI.
+	var info unix.Stat_t
+	if unix.Stat(dir, &info) != nil {
+		return 0
+	}
+	stat, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(info.Dev), unix.Minor(info.Dev)))
+	fields := strings.Fields(string(stat))
+	if len(fields) <= sectorsWritten {
+		return 0
+	}
+	sectors, _ := strconv.ParseFloat(fields[sectorsWritten], 64)
+	return sectors * sectorBytes
 }

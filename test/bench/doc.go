@@ -55,7 +55,8 @@
 //
 // Every row also gives the servers' counts for a message: Raft messages received, fsyncs of the log, context switches,
 // bytes allocated and bytes written to the disk. Counts vary far less than rates, so judge a change by both. Of other
-// brokers, only the context switches and the written bytes are known.
+// brokers, only the context switches and the written bytes are known. The written bytes are the block device's, so they
+// include the file system's journal, and whatever else the machine writes.
 //
 // A row with a rate is an open loop. Each message is due at a fixed time, whatever has been answered, and its latency
 // runs from that time until a handler has it. A stalled client therefore cannot hide a stall.
