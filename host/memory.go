@@ -54,3 +54,9 @@ func (h *RaftHost) LowMemory(shard uint64) (hostID uint64) {
 
 // ReplicationBytes returns the memory of the entries that this host's followers have received and not applied.
 func (h *RaftHost) ReplicationBytes() int { return h.engine.ReplicationBytes() }
+
+// KeepsBodiesInLog reports whether this host may keep new message bodies in its Raft log, so that they do not pass
+// through the store's write buffers.
+func (h *RaftHost) KeepsBodiesInLog() bool {
+	return h.storage.Bodies != nil && h.storage.Bodies.Enabled()
+}

@@ -13,6 +13,8 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
 
 // referringFleet is a fleet on 2 + 1 whose bodies stay in the Raft log for an hour, unless something else moves them.
@@ -71,6 +73,17 @@ func (f *referringFleet) requireBodies(n *Node) {
 	}
 }
 
+// publishOn returns a host's answer to a publish on a stream.
+func (f *referringFleet) publishOn(n *Node) *tierqv1.PublishStreamResponse {
+	at := &partitionFleet{T: f.T, d: &Dev{Nodes: []*Node{n}}}
+	stream := tierqv1connect.NewStreamServiceClient(at.rawHTTP2("Tierq-Tenant", testTenant)).PublishStream(f.ctx)
+	defer func() { _, _ = stream.CloseRequest(), stream.CloseResponse() }()
+	require.NoError(f, stream.Send(&tierqv1.PublishRequest{Queue: "q", Messages: []*tierqv1.OutMessage{{}}}))
+	answer, err := stream.Receive()
+	require.NoError(f, err)
+	return answer
+}
+
 func TestBodiesLeaveTheLog(t *testing.T) {
 	awaitSpill := func(f *referringFleet, n *Node) {
 		f.eventually("the log retains nothing", func() bool { return f.retained(n) == 0 })
@@ -89,6 +102,8 @@ func TestBodiesLeaveTheLog(t *testing.T) {
 		awaitSpill(f, f.nodes[0])
 		f.requireBodies(f.nodes[0])
 		require.True(f, f.refers(f.nodes[1]))
+		require.False(f, f.publishOn(f.nodes[0]).BodiesInLog)
+		require.True(f, f.publishOn(f.nodes[1]).BodiesInLog)
 	})
 
 	cools := func(c *Config) { c.Cold.Above, c.Cold.After, c.CatchUp.LogEntries = 1, 3*time.Second, 16 }

@@ -96,7 +96,8 @@ var (
 	segmentBytesDesc = prometheus.NewDesc("tierq_wal_segment_bytes",
 		"Size of all segments of the Raft log.", nil, nil)
 	liveBytesDesc = prometheus.NewDesc("tierq_wal_live_bytes",
-		"Bytes of the Raft log's records that are not truncated yet. `max_log_bytes` bounds them.", nil, nil)
+		"Bytes of the Raft log's records that are not truncated yet. `max_log_bytes` bounds them. Its default "+
+			"leaves `tierq_wal_retained_bytes` out.", nil, nil)
 	retainedBytesDesc = prometheus.NewDesc("tierq_wal_retained_bytes",
 		"The part of `tierq_wal_live_bytes` that is kept because the store refers to message bodies in it.", nil, nil)
 	replicasDesc = prometheus.NewDesc("tierq_wal_replicas", "Replicas in the Raft log.", nil, nil)

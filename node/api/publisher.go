@@ -217,6 +217,7 @@ func (p *publisher) finish(r *streamPublish, published *tierqv1.PublishResponse,
 	}
 	p.refund(p.ctx, r.admitted, published, out.GetRefused())
 	out.ServedUs = uint32(min(max(time.Since(r.began).Microseconds(), 1), math.MaxUint32))
+	out.BodiesInLog = p.bodiesInLog != nil && p.bodiesInLog()
 	r.msg, r.checked = nil, Publish{} // The charge for the messages ends here.
 	r.hold.Served()
 	p.answers.add(r)

@@ -59,7 +59,9 @@ type Server struct {
 	releaser *Server
 	admit    func(ctx context.Context, messages int) error
 	begin    BeginFunc
-	now      func() (queue.Stamp, error)
+	// bodiesInLog may be nil.
+	bodiesInLog func() bool
+	now         func() (queue.Stamp, error)
 
 	replication replicationService
 	layouts     Layouts
@@ -144,6 +146,8 @@ type Options struct {
 	Admit func(ctx context.Context, messages int) error
 	// Begin takes the publishes of streams that need no wait; nil sends all through Backend.Publish.
 	Begin BeginFunc
+	// BodiesInLog reports whether this host keeps new bodies in its Raft log; nil means that it does not.
+	BodiesInLog func() bool
 	// Homes looks up where a forwarded receive goes; nil begins at this host, and follows its redirects.
 	Homes HomesFunc
 	// Warn may be nil.
@@ -172,7 +176,7 @@ func NewServer(o Options) *Server {
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
-	s.trail, s.owners = o.Trail, o.Owners
+	s.trail, s.owners, s.bodiesInLog = o.Trail, o.Owners, o.BodiesInLog
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = admission.NewGate(admission.Options{})
 	}

@@ -71,6 +71,8 @@ type pipeAnswer struct {
 	err    error
 	served time.Duration // by the host; 0: it did not say
 	sent   bool          // the request may have been on the wire
+
+	bodiesInLog bool // as the host says with a confirmation
 }
 
 func newPipe(host *hostPipes, key streamKey, end context.CancelCauseFunc) *pipe {
@@ -280,7 +282,7 @@ func (p *pipe) match(number uint64) (*errand, error) {
 func answerOf(m *tierqv1.PublishStreamResponse) pipeAnswer {
 	served := time.Duration(m.GetServedUs()) * time.Microsecond
 	if r := m.GetPublished(); r != nil {
-		return pipeAnswer{res: r, served: served, sent: true}
+		return pipeAnswer{res: r, served: served, sent: true, bodiesInLog: m.GetBodiesInLog()}
 	}
 	return pipeAnswer{err: m.GetRefused().Err(), served: served, sent: true}
 }

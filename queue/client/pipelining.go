@@ -18,6 +18,8 @@ type fill struct {
 	host   string        // the one that is spoken of
 	served time.Duration // by it, on an average; 0: it has not said
 	way    time.Duration // there and back: the least of late, as a busy process takes its time to read an answer
+
+	bodiesInLog bool // as the host has said in its last answer
 }
 
 // heard takes the times of one answer of a host: as it was waited for, and as the host says that it took; 0: it does not say.
@@ -58,4 +60,10 @@ const largeMessageBytes = 4 << 10
 
 // large is how many full requests of large messages may be in flight. Two more keep the log and the store busy. Further
 // ones would only delay the acks and deletions behind them, until the store has written their messages to its tables.
-func (f *fill) large() int { return min(f.small(), math.MaxInt-2) + 2 }
+// A host that keeps the bodies in its log has no such cost, so only MaxBatchesInFlight bounds its requests.
+func (f *fill) large() int {
+	if f.bodiesInLog {
+		return math.MaxInt
+	}
+	return min(f.small(), math.MaxInt-2) + 2
+}

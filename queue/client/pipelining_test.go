@@ -226,9 +226,12 @@ func TestLargeMessagesWaitForANearHost(t *testing.T) {
 	c, err := New(Options{Addrs: []string{"127.0.0.1:1"}})
 	require.NoError(t, err)
 	defer func() { _ = c.Close(t.Context()) }()
+	answer := &tierqv1.PublishStreamResponse{
+		ServedUs: 1000, Outcome: &tierqv1.PublishStreamResponse_Published{Published: &tierqv1.PublishResponse{}},
+	}
 	inFlight := func(size int, way time.Duration) int {
 		s := &stream{c: c, storedAt: time.Now(), batches: map[*batch]struct{}{}, waiting: true}
-		s.fill.heard("a", way+time.Millisecond, time.Millisecond)
+		s.served("a", way+time.Millisecond, answerOf(answer))
 		s.pending, s.pendingBytes = []*item{{p: &publish{}, size: size}}, c.opts.MaxBatchBytes
 		for s.maySendLocked() {
 			s.batches[&batch{began: time.Now().Add(time.Hour)}] = struct{}{}
@@ -238,4 +241,6 @@ func TestLargeMessagesWaitForANearHost(t *testing.T) {
 	require.Equal(t, 3, inFlight(largeMessageBytes, 0))
 	require.Equal(t, 8, inFlight(largeMessageBytes, 20*time.Millisecond))
 	require.Equal(t, 8, inFlight(256, 0))
+	answer.BodiesInLog = true
+	require.Equal(t, 8, inFlight(largeMessageBytes, 0))
 }

@@ -207,6 +207,7 @@ func (s *stream) served(host string, took time.Duration, a pipeAnswer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fill.heard(host, took, a.served)
+	s.fill.bodiesInLog = a.bodiesInLog
 }
 
 // pipes reports whether streams are to be tried.

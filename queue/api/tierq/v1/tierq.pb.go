@@ -5738,7 +5738,10 @@ type PublishStreamResponse struct {
 	ServedUs uint32 `protobuf:"varint,3,opt,name=served_us,json=servedUs,proto3" json:"served_us,omitempty"`
 	// The number of the request that this response answers, counted from 1, if the stream has `Tierq-Answers: numbered`.
 	// 0 means the oldest unanswered request.
-	Request       uint64 `protobuf:"varint,4,opt,name=request,proto3" json:"request,omitempty"`
+	Request uint64 `protobuf:"varint,4,opt,name=request,proto3" json:"request,omitempty"`
+	// Whether the host keeps new bodies in its Raft log, instead of writing them again. A client then gains by keeping
+	// more requests of large messages in flight.
+	BodiesInLog   bool `protobuf:"varint,5,opt,name=bodies_in_log,json=bodiesInLog,proto3" json:"bodies_in_log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5810,6 +5813,13 @@ func (x *PublishStreamResponse) GetRequest() uint64 {
 		return x.Request
 	}
 	return 0
+}
+
+func (x *PublishStreamResponse) GetBodiesInLog() bool {
+	if x != nil {
+		return x.BodiesInLog
+	}
+	return false
 }
 
 type isPublishStreamResponse_Outcome interface {
@@ -11721,12 +11731,13 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\blease_ms\x18\n" +
 	" \x01(\x04R\aleaseMs\"B\n" +
 	"\x0eSettleResponse\x120\n" +
-	"\aresults\x18\x01 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"\xc7\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"\xeb\x01\n" +
 	"\x15PublishStreamResponse\x129\n" +
 	"\tpublished\x18\x01 \x01(\v2\x19.tierq.v1.PublishResponseH\x00R\tpublished\x121\n" +
 	"\arefused\x18\x02 \x01(\v2\x15.tierq.v1.ErrorDetailH\x00R\arefused\x12\x1b\n" +
 	"\tserved_us\x18\x03 \x01(\rR\bservedUs\x12\x18\n" +
-	"\arequest\x18\x04 \x01(\x04R\arequestB\t\n" +
+	"\arequest\x18\x04 \x01(\x04R\arequest\x12\"\n" +
+	"\rbodies_in_log\x18\x05 \x01(\bR\vbodiesInLogB\t\n" +
 	"\aoutcome\"\xd6\x02\n" +
 	"\fConsumeStart\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
