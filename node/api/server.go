@@ -146,7 +146,7 @@ type Options struct {
 	Admit func(ctx context.Context, messages int) error
 	// Begin takes the publishes of streams that need no wait; nil sends all through Backend.Publish.
 	Begin BeginFunc
-	// BodiesInLog reports whether this host keeps new bodies in its Raft log; nil means that it does not.
+	// BodiesInLog reports whether this host may keep new bodies in its Raft log; nil means that it does not.
 	BodiesInLog func() bool
 	// Homes looks up where a forwarded receive goes; nil begins at this host, and follows its redirects.
 	Homes HomesFunc

@@ -5739,8 +5739,8 @@ type PublishStreamResponse struct {
 	// The number of the request that this response answers, counted from 1, if the stream has `Tierq-Answers: numbered`.
 	// 0 means the oldest unanswered request.
 	Request uint64 `protobuf:"varint,4,opt,name=request,proto3" json:"request,omitempty"`
-	// Whether the host keeps new bodies in its Raft log, instead of writing them again. A client then gains by keeping
-	// more requests of large messages in flight.
+	// Whether the host may keep new bodies in its Raft log, instead of writing them again. This is only a hint that a
+	// client gains by keeping more requests of large messages in flight.
 	BodiesInLog   bool `protobuf:"varint,5,opt,name=bodies_in_log,json=bodiesInLog,proto3" json:"bodies_in_log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
