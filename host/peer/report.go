@@ -329,6 +329,11 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	}
 	o.heard, o.catalog, o.low, o.skewed = time.Now(), r.CatalogVersion, r.LowSpace, r.ClockRefused
 	o.lowMemory, o.headroom = r.LowMemory, r.HeadroomBytes
+	if o.reported.IsZero() && o.told == nil && o.sent > 0 && !o.busy {
+		// The sender may have refused this host's reports so far, because it did not know its fleet yet.
+		o.owed = true
+		notify(p.repay)
+	}
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil

@@ -59,3 +59,25 @@ func TestEarlyReportsCauseNoFurtherOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestHostsThatLearnTheirFleetInTurnExchangeVersionsAtOnce(t *testing.T) {
+	fleettest.Run(t, func(t *testing.T) {
+		early, late := newPairWith(t, func(c *Config) { c.Interval = time.Hour })
+		late.fleet.Store("")
+		late.Start()
+		early.Start()
+		eventually(t, "the first report is refused", func() bool {
+			early.Peers.mu.Lock()
+			defer early.Peers.mu.Unlock()
+			o := early.Peers.otherLocked(late.id)
+			return o.sent == 1 && !o.busy
+		})
+		require.Zero(t, late.CommandLevel(early.id))
+
+		late.fleet.Store("f")
+		late.ReportSoon()
+		eventually(t, "each knows the other's level", func() bool {
+			return early.CommandLevel(late.id) == 7 && late.CommandLevel(early.id) == 7
+		})
+	})
+}

@@ -29,10 +29,11 @@ import (
 // reminderInterval is how often a host that waits for other hosts says so.
 const reminderInterval = 10 * time.Second
 
-// Peers asks the host at an address who it is.
+// Peers asks the host at an address who it is, and sends this host's reports.
 type Peers interface {
 	HelloAt(ctx context.Context, hostID uint64, address string) (*peerv1.HelloResponse, error)
 	FailedHandshake(hostID uint64) string
+	ReportSoon()
 }
 
 // Joiner is one host's way into its fleet. Its fields are set once. Safe for concurrent use.
@@ -78,6 +79,9 @@ func (j *Joiner) Run(ctx context.Context) {
 		return
 	}
 	j.Status.SetFormed()
+	// A new fleet refuses the newer admin calls until it knows each host's version. A host that fails before its first
+	// report would keep them refused, so that report does not wait for the interval.
+	j.Peers.ReportSoon()
 	j.Reconcile.Notify()
 	if j.raiseSingle(ctx) && j.register(ctx) {
 		j.Status.SetReady()
