@@ -113,6 +113,9 @@ func (f *fleet) checkReferences(c crashedDisk) {
 	}
 }
 
+// retainedBodies is how many messages withRetainedBodies publishes once all hosts write references.
+const retainedBodies = 60
+
 // withRetainedBodies starts a fleet whose hosts all keep bodies in their logs, and publishes about 3 MB.
 func withRetainedBodies(r *run, s settings, spillAfter time.Duration) (*users, *queue) {
 	s.references = &references{minBytes: 1, spillAfter: spillAfter}
@@ -124,7 +127,7 @@ func withRetainedBodies(r *run, s settings, spillAfter time.Duration) (*users, *
 		return u.eachRetains(true)
 	})
 	q.padding = 300 << 10
-	u.send(q, 60)
+	u.send(q, retainedBodies)
 	q.padding = 0
 	return u, q
 }
@@ -171,8 +174,9 @@ func (u *users) flipReferencedBit(h *host, q *queue) bool {
 	bodies := u.contents(u.client, q.name)
 	u.terminate(h)
 	report := h.readLog()
-	for _, i := range u.rand.Perm(len(bodies) / 2) {
-		body := bodies[len(bodies)/4+i].Body
+	// The seed decides the bodies' sizes, so at times only the first few references lie in sealed segments.
+	for _, i := range u.rand.Perm(retainedBodies / 2) {
+		body := bodies[len(bodies)-retainedBodies+i].Body
 		for _, segment := range report.Segments[:max(len(report.Segments)-2, 0)] {
 			var data []byte
 			h.Inspect(func() { data, _ = os.ReadFile(segment.Path) })
