@@ -145,6 +145,7 @@ func call[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res],
 			return nil, err
 		}
 		t.direct = !c.setForward(req)
+		began := time.Now()
 		res, e := try(cmp.Or(h.tryIn, ctx), c, h, t.timeout(ctx), l, f, req)
 		if e == nil {
 			if h.from != nil {
@@ -152,6 +153,8 @@ func call[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res],
 			}
 			return res, nil
 		}
+		// The connection to a frozen or unreachable host would have ended with an unanswered ping.
+		t.slow = errors.Is(e, context.DeadlineExceeded) && time.Since(began) > c.opts.PingAfter+c.opts.PingTimeout
 		if err := t.after(ctx, l, e); err != nil {
 			return nil, err
 		}
@@ -185,6 +188,7 @@ type tries struct {
 	refused int
 	avoid   string
 	direct  bool // the last try did not ask to be forwarded
+	slow    bool // the last try timed out at a host that was reachable
 
 	token  tokenNumber // of the last try
 	denied int         // tries whose token was refused
@@ -205,7 +209,7 @@ func (t *tries) next(ctx context.Context) (*link, error) {
 			return l, nil
 		case fatal != nil:
 			return nil, sticky(fatal, t.maybe)
-		case t.c.opts.FailFast && t.last != nil && t.c.router.allFailed():
+		case t.c.opts.FailFast && t.last != nil && !t.slow && t.c.router.allFailed():
 			return nil, sticky(t.last, t.maybe)
 		}
 		if err := t.c.sleep(ctx, wait); err != nil {

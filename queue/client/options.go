@@ -102,7 +102,8 @@ type Options struct {
 	Tenant string
 
 	// FailFast makes a call fail as soon as every known address has been found unreachable once, instead of trying
-	// until its deadline. Such a call also does not wait for a TokenSource that fails or has no new token.
+	// until its deadline. Such a call also does not wait for a TokenSource that fails or has no new token. A host that
+	// is slow to answer, but answers pings, counts as reachable.
 	FailFast bool
 
 	// TLS, if not nil, makes the client speak TLS 1.3: it trusts the store's roots, else the system's, and shows the store's

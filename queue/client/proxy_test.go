@@ -290,3 +290,22 @@ func TestLastAnswerOutlastsATryThatTimesOut(t *testing.T) {
 		}
 	})
 }
+
+func TestFailFastRetriesAtASlowHost(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		f, hang := fleetWithQueue(t, 1), make(chan struct{})
+		defer close(hang)
+		var tries atomic.Int32
+		f.SetHook(func(c clienttest.Call) clienttest.Fate {
+			if c.Procedure == "CreateQueue" && tries.Add(1) <= 2 {
+				return clienttest.Fate{Hold: hang}
+			}
+			return clienttest.Fate{}
+		})
+		o := quick(f.Addrs()...)
+		o.FailFast = true
+		_, err := open(t, o).CreateQueue(within(t, time.Minute), &tierqv1.CreateQueueRequest{Name: "other"})
+		require.NoError(t, err)
+		require.EqualValues(t, 3, tries.Load())
+	})
+}
