@@ -1,12 +1,15 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 )
@@ -27,4 +30,22 @@ func testCreatedIsServed(t *testing.T) {
 			}
 		}
 	}})
+}
+
+// A create answers before its caller's time ends, also if the new partition finds no leader.
+func TestCreateAnswersInTime(t *testing.T) { fleettest.Run(t, testCreateAnswersInTime) }
+
+func testCreateAnswersInTime(t *testing.T) {
+	f := openFaultFleet(t, withWitness, 5*time.Minute)
+	f.awaitHealthy()
+	n := f.awaitLeader(nil)
+	f.everywhere(faultnet.Rule{Cut: true, Only: func(m raftpb.MessageType) bool { return m == raftpb.RequestVote }})
+
+	ctx, cancel := context.WithTimeout(f.ctx, 5*time.Second)
+	defer cancel()
+	q, created, err := n.CreateQueue(ctx, api.CreateQueue{Name: "leaderless"})
+	require.NoError(t, err)
+	require.True(t, created)
+	require.Zero(t, q.Partitions[0].LeaderHost)
+	require.NoError(t, ctx.Err(), "the caller has given up")
 }

@@ -47,6 +47,11 @@ func (m *Member) appliedAt(host uint64) peerv1connect.AppliedServiceClient {
 // AwaitOptionsEverywhere is AwaitOptions on all hosts with a full replica of the queue. If the queue is paused, a host
 // that does not answer is waited out, so that no home delivers after the call.
 func (m *Member) AwaitOptionsEverywhere(ctx context.Context, q catalog.Queue) error {
+	if !q.Options.Paused { // Only the answer to a pause depends on the wait.
+		var cancel context.CancelFunc
+		ctx, cancel = afterCommit(ctx)
+		defer cancel()
+	}
 	answers := m.tellHolders(ctx, q.ID, m.otherHolders(q))
 	m.AwaitOptions(ctx, q)
 	silent := answers()

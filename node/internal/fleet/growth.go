@@ -322,7 +322,7 @@ func (gs *Growths) resize(ctx context.Context, c catalog.Command) (api.QueueInfo
 	if err != nil {
 		return api.QueueInfo{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := afterCommit(ctx)
 	defer cancel()
 	_ = gs.raft.AwaitCatalog(ctx, res.Version)
 	return gs.QueueInfo(res.Queue), nil

@@ -15,6 +15,16 @@ import (
 // catalogTimeout bounds the wait for the shards of a new queue to be served.
 const catalogTimeout = 8 * time.Second
 
+// afterCommit bounds a wait for the effects of a change that is already committed. It leaves a fifth of the remaining
+// time for the answer, because a caller whose time runs out could not tell that the change was made.
+func afterCommit(ctx context.Context) (context.Context, context.CancelFunc) {
+	wait := catalogTimeout
+	if end, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(end)/5*4)
+	}
+	return context.WithTimeout(ctx, wait)
+}
+
 // Queue finds a queue in the local view, and asks the catalog linearizably before it says that there is none.
 func (m *Member) Queue(ctx context.Context, name string) (catalog.Queue, error) {
 	if q, ok := QueueIn(ctx, m.View(), name); ok {
@@ -91,7 +101,7 @@ func (m *Member) PartitionCount(ctx context.Context, name string) (uint32, <-cha
 // the creation works, and one host may be lost from then on: without its witness a queue of two full replicas has no quorum
 // but both. It is a courtesy: the queue exists either way.
 func (m *Member) AwaitServed(ctx context.Context, q catalog.Queue) {
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := afterCommit(ctx)
 	defer cancel()
 	for {
 		changed := m.Changed()
