@@ -52,7 +52,7 @@ func (p Progress) inTurn() Progress {
 const (
 	saveRounds = 3
 	savePause  = time.Second
-	// busyRounds takes the place of saveRounds while a host has no room to wake the partition.
+	// busyRounds takes the place of saveRounds while a host is busy.
 	busyRounds = 30
 )
 
@@ -303,7 +303,7 @@ func (s *saving) partition(
 		return out, code.New(code.Unavailable, "no host with a full replica answers")
 	}
 	write := s.writer(ctx, q, number)
-	for round := 0; round < saveRounds || round < busyRounds && code.Is(err, code.Backpressure); round++ {
+	for round := 0; round < saveRounds || round < busyRounds && isBusy(err); round++ {
 		if round > 0 {
 			ctxtime.Sleep(ctx, savePause)
 		}
@@ -327,6 +327,12 @@ func (s *saving) partition(
 		return out, unreached
 	}
 	return out, err
+}
+
+// isBusy says whether a host had no room to wake the partition, or was stalled. An overloaded host stalls for seconds,
+// which must not cost the partitions that are already saved.
+func isBusy(err error) bool {
+	return code.Is(err, code.Backpressure) || code.Is(err, code.ReadOnlyDegraded)
 }
 
 // writer returns the function that writes a partition from one host's stream. The function builds on the base until

@@ -1,0 +1,29 @@
+package backup
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/queue/code"
+)
+
+func TestABackupWaitsForBusyHosts(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		for _, refusal := range []code.Code{code.Backpressure, code.ReadOnlyDegraded} {
+			n, left := newNightly(t, 1, traffic{}), 20
+			n.onStream = func(string, uint32) error {
+				if left--; left < 0 {
+					return nil
+				}
+				return code.New(refusal, "")
+			}
+			n.save("")
+
+			left = 1000
+			_, err := n.on("").Save(t.Context(), []string{"orders"}, t.TempDir(), nil)
+			require.True(t, code.Is(err, refusal), "the wait has an end: %v", err)
+		}
+	})
+}
