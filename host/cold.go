@@ -27,7 +27,13 @@ type Cold struct {
 	waker     *coldstart.Waker
 	scheduler *coldstart.Scheduler
 	stopper   *reconcile.IdleStopper
+	opening   chan struct{} // has an element for each state that is being opened
 }
+
+// maxColdOpens is how many states of cold replicas are opened at a time. A receive asks all partitions of its queue, so
+// workers that start together ask for thousands of states. Raft's goroutines would wait for the CPU behind all of them,
+// and running shards would lose their leaders.
+const maxColdOpens = 2
 
 // Cold returns the host's stopped replicas.
 func (h *RaftHost) Cold() *Cold { return h.cold }
@@ -145,12 +151,18 @@ func (c *Cold) Read(shard uint64, read func(*queue.QueueStateMachine)) bool {
 	if err != nil {
 		return false
 	}
-	state, err := queue.Open(handle, queue.Options{})
+	state, err := c.open(handle)
 	if err != nil || uint64(state.Meta().Applied) != note.Applied {
 		return false
 	}
 	read(state)
 	return true
+}
+
+func (c *Cold) open(shard *store.Shard) (*queue.QueueStateMachine, error) {
+	c.opening <- struct{}{}
+	defer func() { <-c.opening }()
+	return queue.Open(shard, queue.Options{})
 }
 
 // Confirm is a read barrier for a cold replica that wakes nothing. It returns true once a majority has shown that no

@@ -61,7 +61,7 @@ func newRaftHost(cfg Config) *RaftHost {
 // parts that are made before it. The few calls that go the other way are functions, which are set at the end.
 func wire(h *RaftHost, peerPort net.Listener) {
 	h.cold = &Cold{
-		engine: h.engine, store: h.storage.Store,
+		engine: h.engine, store: h.storage.Store, opening: make(chan struct{}, maxColdOpens),
 		summaries: coldstart.NewSummaries(h.env, h.engine, h.storage, h.cfg.coldstart()),
 	}
 	certs := transport.NewCertificates(h.storage.Cache, h.cfg.RequireHostIDs)

@@ -36,6 +36,7 @@ func TestColdPartitionServes(t *testing.T) {
 	run("wake with a witness", withWitness, coldWakesForCalls)
 	run("wake of three", threeFull, coldWakesForCalls)
 	run("waiting consumer", withWitness, coldConsumerWaits)
+	run("short polls", withWitness, coldShortPolls)
 	run("due times", withWitness, coldKeepsTime)
 	run("options", threeFull, coldTakesOptions)
 	run("lease", withWitness, coldWaitsForLeases)
@@ -137,6 +138,28 @@ func coldConsumerWaits(f *faultFleet) {
 		require.True(f, code.Is(<-ended, code.UnknownQueue))
 		f.eventually("the shard is forgotten", func() bool { return home.raft.Catalog().Forgotten(f.shard) })
 	})
+}
+
+// A host remembers that a cold partition was empty, which must hide no message from the next receive.
+func coldShortPolls(f *faultFleet) {
+	poll := func() (got int) {
+		for _, n := range f.full() {
+			ds, _, _ := n.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", Max: 1})
+			for _, d := range ds {
+				ack := api.Settle{Queue: "q", Group: "g", Kind: api.SettleAck, Receipts: []string{d.Receipt}}
+				_, err := n.Settle(f.ctx, ack)
+				require.NoError(f, err)
+				got++
+			}
+		}
+		return got
+	}
+	for seq := range queue.Seq(2) {
+		f.withoutWake(func() { require.Zero(f, poll()+poll()) })
+		f.send("q", seq+1, queue.Message{})
+		f.cools()
+		require.Equal(f, 1, poll())
+	}
 }
 
 // dueCold is a time that ends when the partition is cold.

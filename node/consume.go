@@ -117,10 +117,11 @@ func (n *Node) homes(ctx context.Context, r api.Receive) ([]uint64, error) {
 	if n.member.Closing() {
 		return nil, code.New(code.ShuttingDown, "")
 	}
-	q, shard, err := n.member.Locate(ctx, r.Queue, r.Partition)
-	shards := []uint64{shard}
-	if r.Partition == nil && q.ID != 0 {
-		shards, err = q.Shards, nil
+	q, err := n.member.Queue(ctx, r.Queue)
+	shards := q.Shards
+	if err == nil && r.Partition != nil {
+		shards = make([]uint64, 1)
+		q, shards[0], err = n.member.Locate(ctx, r.Queue, r.Partition)
 	}
 	if err = cmp.Or(err, n.pinQueue(&r, q)); err != nil {
 		return nil, err

@@ -156,7 +156,7 @@ func (m *Member) vigil(guest *partition.Guest, shard uint64, r api.Receive) (v *
 	if err := m.coldReads.Read(read, func() error { return m.refuseStalled(shard) }); err != nil {
 		return nil, err
 	}
-	if found != nil && r.Wait > 0 && !found.Group.Config.SingleActiveConsumer {
+	if found != nil && !found.Group.Config.SingleActiveConsumer {
 		m.lobby.Keep(guest, *found, now)
 	}
 	return found, failure

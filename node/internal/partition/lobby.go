@@ -19,7 +19,7 @@ type Lobby struct {
 	swept  time.Time
 }
 
-// keptVigil spares the next long poll of a group the opening of the state.
+// keptVigil spares the next receive of a group the opening of the state.
 type keptVigil struct {
 	Vigil
 	at time.Time
