@@ -51,6 +51,9 @@ func (c *Cold) Is(shard uint64) bool {
 	return ok && r.Birth != catalog.BirthWitness && (note.Cold || !known)
 }
 
+// Waking says whether this host's cold replica of a shard is starting, or is in the brief election that follows.
+func (c *Cold) Waking(shard uint64) bool { return c.On() && c.waker.Waking(shard) }
+
 // Rests says whether a queue's shard has no running replica on any host that is alive. It is the opposite of Warm.
 func (c *Cold) Rests(shard uint64) bool {
 	if _, runs := c.engine.SelfReplica(shard); runs || !c.On() {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -37,6 +38,7 @@ func TestColdPartitionServes(t *testing.T) {
 	run("wake of three", threeFull, coldWakesForCalls)
 	run("waiting consumer", withWitness, coldConsumerWaits)
 	run("short polls", withWitness, coldShortPolls)
+	run("readiness", withWitness, coldWakeKeepsReadiness)
 	run("due times", withWitness, coldKeepsTime)
 	run("options", threeFull, coldTakesOptions)
 	run("lease", withWitness, coldWaitsForLeases)
@@ -160,6 +162,18 @@ func coldShortPolls(f *faultFleet) {
 		f.cools()
 		require.Equal(f, 1, poll())
 	}
+}
+
+func coldWakeKeepsReadiness(f *faultFleet) {
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	f.everywhere(faultnet.Rule{Cut: true, Only: func(m raftpb.MessageType) bool { return m == raftpb.RequestVote }})
+	n, woken := f.nodes[0], make(chan error)
+	go func() { woken <- n.raft.Cold().Wake(f.ctx, f.shard) }()
+	f.eventually("the replica runs", func() bool { return n.member.Local(f.shard) != nil })
+	require.NoError(f, n.ready())
+	require.NoError(f, <-woken)
+	require.ErrorContains(f, n.ready(), "has no leader", "the wake has found none")
 }
 
 // dueCold is a time that ends when the partition is cold.

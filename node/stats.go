@@ -208,7 +208,8 @@ func (n *Node) healthy() error {
 	return nil
 }
 
-// ready is nil once the host is in its fleet and every shard that it holds has a leader.
+// ready is nil once the host is in its fleet and every shard that it holds has a leader. A shard that is waking
+// counts as cold: a host with many queues is nearly always waking one, and would hardly ever be ready.
 func (n *Node) ready() error {
 	if err := n.healthy(); err != nil {
 		return err
@@ -223,6 +224,9 @@ func (n *Node) ready() error {
 	}
 	var errs []error
 	for shard := range n.member.InService() {
+		if n.raft.Cold().Waking(shard) {
+			continue
+		}
 		if _, host, _, ok := n.raft.Leader(shard); !ok || !n.member.Works(host) {
 			errs = append(errs, fmt.Errorf("shard %d has no leader", shard))
 		}
