@@ -54,7 +54,8 @@ func (e *Engine) Open(hooks Hooks) error {
 	} else if former != "" {
 		e.Log.Info("the machine has another hostname, its data were adopted", zap.String("former", former))
 	}
-	nhc, err := e.nodeHostConfig(dir, hooks)
+	logFailed := make(chan error, 1)
+	nhc, err := e.nodeHostConfig(dir, hooks, logFailed)
 	if err != nil {
 		return err
 	}
@@ -70,11 +71,16 @@ func (e *Engine) Open(hooks Hooks) error {
 		WindowPieces: int(engineReceiveQueue / 4),
 		FarBehind:    e.opts.FarBehind,
 	})
-	e.nodeHost, err = newNodeHost(nhc)
+	if e.nodeHost, err = newNodeHost(nhc); err != nil && len(logFailed) > 0 {
+		// Dragonboat panics when it closes a failed log, and again in its recovery, which hides the disk's error.
+		// That error is only added as text, because the next start must first check how far a damage reaches.
+		return fmt.Errorf("the Raft log has failed: %v; %w", <-logFailed, err)
+	}
 	return err
 }
 
-func (e *Engine) nodeHostConfig(dir string, hooks Hooks) (config.NodeHostConfig, error) {
+// nodeHostConfig returns dragonboat's settings. The log sends at most one error to logFailed.
+func (e *Engine) nodeHostConfig(dir string, hooks Hooks, logFailed chan<- error) (config.NodeHostConfig, error) {
 	nhc := config.NodeHostConfig{
 		NodeHostID:          Target(e.HostID),
 		NodeHostDir:         dir,
@@ -107,6 +113,7 @@ func (e *Engine) nodeHostConfig(dir string, hooks Hooks) (config.NodeHostConfig,
 		OnDamage:      hooks.OnDamage,
 		OnFailure: func(err error) {
 			e.Log.Error("the Raft log failed, this host stops", event.Is("log-failed"), zap.Error(err))
+			logFailed <- err
 		},
 		WitnessMembership: witness.Membership,
 		Logger:            e.Log.Named("wal"),
