@@ -112,6 +112,9 @@ type how struct {
 	from *string
 	// first, if set, is a try that was made before the call.
 	first *failedTry
+	// began and refusal, if set, are the start and the last refusal of earlier calls that this one repeats.
+	began   time.Time
+	refusal *code.Error
 	// tryIn, if set, replaces the call's context for each try: a try that has begun gets its answer.
 	tryIn context.Context
 }
@@ -132,7 +135,10 @@ const maxHops = 4
 func call[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res], req *Req) (*Res, error) {
 	ctx, cancel := c.bound(ctx, h)
 	defer cancel()
-	t := &tries{c: c, h: h}
+	if h.began.IsZero() {
+		h.began = time.Now()
+	}
+	t := &tries{c: c, h: h, answer: h.refusal}
 	if h.first != nil {
 		t.n++
 		if err := t.after(ctx, h.first.link, c.blame(ctx, h, *h.first)); err != nil {
@@ -258,7 +264,7 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 		return nil // the link pauses; with another address at hand this call does not
 	}
 	if t.c.sleep(ctx, t.c.retryPause(t.refused, e)) != nil || t.h.turn != nil && t.h.turn(ctx, e) != nil ||
-		t.h.mutates && !t.maybe && endsSoon(ctx) {
+		t.h.mutates && !t.maybe && endsSoon(ctx, t.h.began, e) {
 		return t.outOfTime(ctx)
 	}
 	t.refused++
@@ -275,13 +281,23 @@ func (t *tries) withReason(e *code.Error) *code.Error {
 	return withRefusal(e, t.answer)
 }
 
-// leastTry is the time that must be left for the repeat of a refused change. If the deadline cut that try short, the
-// caller would get an unknown outcome in place of the refusal.
-const leastTry = 100 * time.Millisecond
+// The repeat of a refused change needs a quarter of the call's time to be left, within these bounds. If the deadline cut
+// that try short, the caller would get an unknown outcome in place of the refusal. A full queue refuses only after a
+// commit, which can take long on a slow disk. A call that waits for a failover keeps only leastTry, because its next try
+// is likely to succeed.
+const (
+	leastTry = 100 * time.Millisecond
+	ampleTry = time.Second
+)
 
-// endsSoon waits for the end of ctx and returns true, if less than leastTry is left.
-func endsSoon(ctx context.Context) bool {
-	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) >= leastTry {
+// endsSoon waits for the end of ctx and returns true, if too little time is left to repeat a change after a refusal.
+func endsSoon(ctx context.Context, began time.Time, refusal *code.Error) bool {
+	deadline, ok := ctx.Deadline()
+	needed := leastTry
+	if !awaitsFailover(refusal) {
+		needed = min(max(deadline.Sub(began)/4, leastTry), ampleTry)
+	}
+	if !ok || time.Until(deadline) >= needed {
 		return false
 	}
 	<-ctx.Done()

@@ -430,7 +430,7 @@ func (s *stream) run(b *batch, req *tierqv1.PublishRequest, sent []*item, first 
 	for {
 		var from string
 		h := s.how()
-		h.from, h.first = &from, first
+		h.from, h.first, h.began, h.refusal = &from, first, b.began, b.lastRefuse
 		h.failed = func(e *code.Error) { s.tryFailed(b, sent, e); s.tellRefused(e) }
 		h.turn = func(ctx context.Context, e *code.Error) error { return s.awaitTurn(ctx, b, e) }
 		res, err := call(b.ctx, s.c, h, s.publishStub(b.placed), req)
@@ -460,7 +460,7 @@ func (s *stream) take(b *batch, sent []*item, res *tierqv1.PublishResponse, err 
 // rest pauses before b's next request, or finishes b and returns false.
 func (s *stream) rest(b *batch, pause time.Duration) bool {
 	if s.c.sleep(b.ctx, pause) != nil || s.awaitTurn(b.ctx, b, b.lastRefuse) != nil ||
-		pause > time.Millisecond && endsSoon(b.ctx) || !s.again(b) {
+		pause > 0 && b.lastRefuse != nil && endsSoon(b.ctx, b.began, b.lastRefuse) || !s.again(b) {
 		s.finish(b)
 		return false
 	}

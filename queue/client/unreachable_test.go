@@ -76,7 +76,7 @@ func TestRefusedChangeIsNotRepeatedJustBeforeItsDeadline(t *testing.T) {
 		after := func(left time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), left)
 			defer cancel()
-			call := &tries{c: c, h: how{mutates: true, idempotent: true}}
+			call := &tries{c: c, h: how{mutates: true, idempotent: true, began: time.Now()}}
 			return call.after(ctx, newLink("host"), refusal)
 		}
 		require.NoError(t, after(2*leastTry))

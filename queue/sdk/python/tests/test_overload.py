@@ -52,6 +52,13 @@ def test_a_refused_queue_holds_up_neither_another_queue_nor_a_worker(proxy, queu
         until(lambda: queue.count("unfinished") == 0)
 
 
+def test_a_full_queue_is_not_tried_without_time_for_a_slow_commit(proxy, queue):
+    proxy.faults["Publish"] = [refuse(429, "QUEUE_FULL", retryAfterMs=3000)]
+    with pytest.raises(Error, match="QUEUE_FULL"):
+        Client(proxy.addr, timeout=4).publish(queue.name, b"a")
+    assert len(proxy.requests("Publish")) == 1
+
+
 @pytest.mark.parametrize("method", ["Publish", "ListQueues"])
 def test_a_timeout_names_the_last_refusal(proxy, method):
     proxy.faults[method] = [refuse(503, "UNAVAILABLE", text="no open files")] + [lambda _: None] * 100

@@ -6,6 +6,8 @@ import type { Transport } from "./transport.js";
 const TOKEN_TRIES_PER_HOST = 5;
 /** A shorter try would only replace a useful error by a timeout with an unknown outcome. */
 const MIN_TRY_MS = 250;
+/** A full queue refuses only after a commit, so its last try gets a quarter of the call's time, up to this. */
+const AMPLE_TRY_MS = 1000;
 const MAX_PAUSE_MS = 5000;
 
 /** Returns the pause after a number of failures in a row. It grows, and is at least what the host has asked for. */
@@ -19,6 +21,7 @@ export class Retries {
   readonly signal: AbortSignal | undefined;
   readonly #transport: Transport;
   readonly #deadline: number;
+  readonly #ampleMs: number;
   #failures = 0;
   #tokenFailures = 0;
   #tlsFailures = 0;
@@ -28,6 +31,7 @@ export class Retries {
     this.signal = signal;
     this.#transport = transport;
     this.#deadline = now() + timeoutMs;
+    this.#ampleMs = Math.min(Math.max(timeoutMs / 4, MIN_TRY_MS), AMPLE_TRY_MS);
   }
 
   get leftMs(): number {
@@ -49,7 +53,8 @@ export class Retries {
   async after(error: TierQError): Promise<void> {
     if (givesReason(error)) this.#refusal = error;
     const pauseMs = retryPauseMs(++this.#failures, error);
-    if (!this.#mayPass(error) || pauseMs > this.spareMs) throw this.explain(error);
+    const spareMs = error.code === "QUEUE_FULL" ? this.leftMs - this.#ampleMs : this.spareMs;
+    if (!this.#mayPass(error) || pauseMs > spareMs) throw this.explain(error);
     await pause(pauseMs, this.signal);
     if (this.signal?.aborted) throw cancelled(this.signal, error.effect);
   }

@@ -47,6 +47,13 @@ test("a refused queue holds up neither another queue nor an ack", async () => {
   );
 });
 
+test("a full queue is not tried without time for a slow commit", async () => {
+  const proxy = await startProxy("", () => refuse(429, { name: "QUEUE_FULL", retryAfterMs: 3000 }));
+  const client = new TierQ({ addrs: proxy.addr });
+  await assert.rejects(client.enqueue("q", "k", 1, { timeoutMs: 4000 }), { code: "QUEUE_FULL", effect: "none" });
+  assert.equal(proxy.bodies("Publish").length, 1);
+});
+
 test("a timeout names the last refusal", async () => {
   const refused = new Set();
   const proxy = await startProxy("", ({ method }) => {

@@ -20,6 +20,8 @@ _SILENCE_PENALTY = 5
 _HOST_SHARE = 0.8
 # A last try with less time would replace a clear error by a timeout with an unknown outcome.
 _LEAST_TRY = 0.25
+# A full queue refuses only after a commit, so its last try gets a quarter of the call's time, up to this many seconds.
+_AMPLE_TRY = 1
 
 
 class Transport:
@@ -128,6 +130,7 @@ class Tries:
 
     def __init__(self, transport: Transport, deadline: float) -> None:
         self._deadline = deadline
+        self._ample = min(max(self.left() / 4, _LEAST_TRY), _AMPLE_TRY)
         self._hosts = len(transport.hosts)
         self._failures = 0
         self._lasting = 0
@@ -153,7 +156,8 @@ class Tries:
         self._failures += 1
         self._lasting = self._lasting + 1 if lasting or error.code == "TLS_FAILED" else 0
         pause = backoff(self._failures, error)
-        if self._lasting >= self._hosts or pause >= self.spare():
+        spare = self.left() - self._ample if error.code == "QUEUE_FULL" else self.spare()
+        if self._lasting >= self._hosts or pause >= spare:
             return False
         time.sleep(pause)
         return True
