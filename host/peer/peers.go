@@ -247,6 +247,7 @@ func New(cfg Config) *Peers {
 	p.server = &http.Server{
 		Handler:           p.handshake(p.mux),
 		Protocols:         &both,
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: maxFrameBytes},
 		ReadHeaderTimeout: 5 * time.Second,
 		BaseContext:       func(net.Listener) context.Context { return p.ctx },
 		ErrorLog:          zap.NewStdLog(p.log.WithOptions(zap.IncreaseLevel(zap.WarnLevel))),
