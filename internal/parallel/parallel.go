@@ -19,11 +19,14 @@ func Workers(n int) int { return min(max(n/stepsPerWorker, 1), mostWorkers) }
 
 // Do calls step for 0 to n-1, and begins the steps in that order. After an error it begins no further step, lets the
 // begun steps end, and returns that first error.
-func Do(n int, step func(i int) error) error {
+func Do(n int, step func(i int) error) error { return DoShared(1, n, step) }
+
+// DoShared is Do for one of so many lists that run at once. Together they use no more goroutines than one list may.
+func DoShared(lists, n int, step func(i int) error) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]
 	var workers sync.WaitGroup
-	for range Workers(n) {
+	for range min(Workers(n), max(mostWorkers/lists, 1)) {
 		workers.Go(func() {
 			for failed.Load() == nil {
 				i := int(next.Add(1)) - 1

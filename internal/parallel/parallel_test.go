@@ -4,8 +4,11 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 func TestAShortListRunsInOrderUpToItsFirstError(t *testing.T) {
@@ -34,4 +37,17 @@ func TestALongListRunsSideBySide(t *testing.T) {
 	for _, n := range runs {
 		require.Equal(t, 1, n)
 	}
+}
+
+func TestListsThatRunAtOnceShareTheWorkers(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		for lists, want := range map[int]time.Duration{1: 8, 8: 64, 100: 256} {
+			began := time.Now()
+			require.NoError(t, DoShared(lists, 256, func(int) error {
+				<-time.After(time.Second)
+				return nil
+			}))
+			require.Equal(t, want*time.Second, time.Since(began))
+		}
+	})
 }

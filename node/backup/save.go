@@ -32,7 +32,7 @@ type Source interface {
 }
 
 // Progress hears what is done, now and then; it may be nil. Total is 0 while it is not known.
-// Many queues are saved or restored side by side, so their calls may alternate, but never overlap.
+// Many queues or partitions are worked on side by side, so their calls may alternate, but never overlap.
 type Progress func(queue string, partition int, done, total uint64)
 
 // inTurn returns a Progress that many goroutines may call.
@@ -52,8 +52,8 @@ func (p Progress) inTurn() Progress {
 const (
 	saveRounds = 3
 	savePause  = time.Second
-	// busyRounds takes the place of saveRounds while a host is busy.
-	busyRounds = 30
+	// busyWait is how long further rounds begin while a host is busy, counted from the end of saveRounds.
+	busyWait = 30 * time.Second
 )
 
 // Save writes a backup of queues to a directory, which it makes, or which a save that did not end has left. The manifest comes
@@ -110,7 +110,8 @@ func (s *saving) queues(ctx context.Context, from Source, h *hold, tenant string
 	fleets := make([]string, len(list))
 	err := parallel.Do(len(list), func(i int) (err error) {
 		q := &list[i]
-		if fleets[i], err = s.queue(ctx, from, q); onDeleted != nil && code.Is(err, code.UnknownQueue) {
+		fleets[i], err = s.queue(ctx, from, q, parallel.Workers(len(list)))
+		if onDeleted != nil && code.Is(err, code.UnknownQueue) {
 			err = nil
 			for _, p := range q.Partitions {
 				err = errors.Join(err, p.remove(s.dir))
@@ -272,21 +273,29 @@ func syncDir(dir string) error {
 }
 
 // queue saves a queue, fills q in, and returns the fleet's id. After an error q has the partitions that were written.
-func (s *saving) queue(ctx context.Context, from Source, q *Queue) (fleet string, _ error) {
+// queuesAtOnce is how many queues are saved in parallel.
+func (s *saving) queue(ctx context.Context, from Source, q *Queue, queuesAtOnce int) (fleet string, _ error) {
 	r, err := from.SnapshotQueue(ctx, q.Name)
 	if err != nil {
 		return "", err
 	}
 	q.ID, q.Options, q.Replicas, q.Witnesses = r.QueueId, hex.EncodeToString(r.Options), r.Replicas, r.Witnesses
 	q.Labels = r.Labels
-	for i, p := range r.Partitions {
-		saved, err := s.partition(ctx, from, q, i, p)
+	written := make([]*Partition, len(r.Partitions))
+	err = parallel.DoShared(queuesAtOnce, len(written), func(i int) error {
+		saved, err := s.partition(ctx, from, q, i, r.Partitions[i])
 		if err != nil {
-			return "", fmt.Errorf("partition %d: %w", i, err)
+			return fmt.Errorf("partition %d: %w", i, err)
 		}
-		q.Partitions = append(q.Partitions, saved)
+		written[i] = &saved
+		return nil
+	})
+	for _, p := range written {
+		if p != nil {
+			q.Partitions = append(q.Partitions, *p)
+		}
 	}
-	return r.FleetId, nil
+	return r.FleetId, err
 }
 
 // partition takes the stream of the first host that delivers it whole.
@@ -303,8 +312,9 @@ func (s *saving) partition(
 		return out, code.New(code.Unavailable, "no host with a full replica answers")
 	}
 	write := s.writer(ctx, q, number)
-	for round := 0; round < saveRounds || round < busyRounds && isBusy(err); round++ {
-		if round > 0 {
+	busy, giveUpAt := false, time.Time{}
+	for round := 0; round < saveRounds || busy && time.Now().Before(giveUpAt); round++ {
+		if busy = false; round > 0 {
 			ctxtime.Sleep(ctx, savePause)
 		}
 		for _, addr := range p.Apis {
@@ -318,6 +328,10 @@ func (s *saving) partition(
 			if err == nil || ctx.Err() != nil || isDiskFull(err) {
 				return out, err
 			}
+			busy = busy || isBusy(err)
+		}
+		if round < saveRounds {
+			giveUpAt = time.Now().Add(busyWait)
 		}
 	}
 	if e := code.Of(err); e != nil && e.Code == code.Divergent && e.LeaderHost != 0 {
@@ -329,10 +343,11 @@ func (s *saving) partition(
 	return out, err
 }
 
-// isBusy says whether a host had no room to wake the partition, or was stalled. An overloaded host stalls for seconds,
-// which must not cost the partitions that are already saved.
+// isBusy says whether a host had no room to wake the partition, was stalled, or reached no leader. An overloaded host
+// stalls for seconds, and elections follow, which must not cost the partitions that are already saved.
 func isBusy(err error) bool {
-	return code.Is(err, code.Backpressure) || code.Is(err, code.ReadOnlyDegraded)
+	return code.Is(err, code.Backpressure, code.ReadOnlyDegraded, code.NoLeader, code.StaleLeader, code.QuorumLost,
+		code.DeadlineExceeded)
 }
 
 // writer returns the function that writes a partition from one host's stream. The function builds on the base until
