@@ -1,7 +1,6 @@
 package work
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -55,9 +54,14 @@ func (c *Command) run(ctx context.Context, d *client.Delivery) error {
 	// Linux sends the signal for a parent's death when the thread that has started the child ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+	in, err := newStdin(d.Body)
+	if err != nil {
+		return cannotStart(err)
+	}
+	defer in.close()
 	stderr, interrupted := &tail{w: c.Stderr}, false
 	cmd := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(d.Body), c.Stdout, stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = in.r, c.Stdout, stderr
 	cmd.Env, cmd.SysProcAttr, cmd.WaitDelay = environment(d), processAttributes(), killGrace
 	cmd.Cancel = func() error {
 		interrupted = true
@@ -69,6 +73,7 @@ func (c *Command) run(ctx context.Context, d *client.Delivery) error {
 		}
 		return cannotStart(err)
 	}
+	go in.feed()
 	_ = cmd.Wait()                                      // Only the exit status counts, not the state of the pipes.
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // The group is usually empty.
 	switch status := cmd.ProcessState.ExitCode(); {
