@@ -281,10 +281,10 @@ func (t *tries) withReason(e *code.Error) *code.Error {
 	return withRefusal(e, t.answer)
 }
 
-// The repeat of a refused change needs a quarter of the call's time to be left, within these bounds. If the deadline cut
-// that try short, the caller would get an unknown outcome in place of the refusal. A full queue refuses only after a
-// commit, which can take long on a slow disk. A call that waits for a failover keeps only leastTry, because its next try
-// is likely to succeed.
+// The repeat of a refused change needs a quarter of the call's time to be left, within these bounds. If the deadline
+// cut that try short, the caller would get an unknown outcome in place of the refusal. A full queue refuses only after
+// a commit, which can take long on a slow disk. A call that waits for a failover keeps only leastTry, because its next
+// try is likely to succeed.
 const (
 	leastTry = 100 * time.Millisecond
 	ampleTry = time.Second
