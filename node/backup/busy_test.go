@@ -11,7 +11,9 @@ import (
 
 func TestABackupWaitsForBusyHosts(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		for _, refusal := range []code.Code{code.Backpressure, code.ReadOnlyDegraded, code.NoLeader, code.QuorumLost} {
+		for _, refusal := range []code.Code{
+			code.Backpressure, code.ReadOnlyDegraded, code.NoLeader, code.QuorumLost, code.NotReplica,
+		} {
 			n, left := newNightly(t, 1, traffic{}), 20
 			n.onStream = func(string, uint32) error {
 				if left--; left < 0 {

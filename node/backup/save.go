@@ -344,10 +344,11 @@ func (s *saving) partition(
 }
 
 // isBusy says whether a host had no room to wake the partition, was stalled, or reached no leader. An overloaded host
-// stalls for seconds, and elections follow, which must not cost the partitions that are already saved.
+// stalls for seconds, and elections follow, which must not cost the partitions that are already saved. A stalled host
+// answers NOT_REPLICA if it knows a leader on another host.
 func isBusy(err error) bool {
 	return code.Is(err, code.Backpressure, code.ReadOnlyDegraded, code.NoLeader, code.StaleLeader, code.QuorumLost,
-		code.DeadlineExceeded)
+		code.DeadlineExceeded, code.NotReplica)
 }
 
 // writer returns the function that writes a partition from one host's stream. The function builds on the base until
