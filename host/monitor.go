@@ -43,6 +43,10 @@ type monitor struct {
 
 	progress atomic.Pointer[peer.Progress]
 	probing  atomic.Int64 // the uptime at which the probe under way began; 0: none is
+
+	// Only run uses these two.
+	overload   health.OverloadDetector
+	overloaded bool
 }
 
 // report returns the last measurements.
@@ -55,12 +59,13 @@ func (m *monitor) report() peer.Progress {
 
 // run measures and judges until ctx ends.
 func (m *monitor) run(ctx context.Context) {
-	last, skewed := m.Tasks.Uptime(), false
-	for awake := last; ctx.Err() == nil; task.Pause(ctx, min(monitorEvery, m.Silence/4)) {
+	last, skewed, pause := m.Tasks.Uptime(), false, min(monitorEvery, m.Silence/4)
+	for awake := last; ctx.Err() == nil; task.Pause(ctx, pause) {
 		now := m.Tasks.Uptime()
 		if now-last > frozenAfter {
 			awake = now
 		}
+		m.setOverloaded(m.overload.Take(now, now-last-pause))
 		last = now
 		m.measure(now, awake)
 		was, is := m.roster.Judge()
@@ -77,11 +82,28 @@ func (m *monitor) run(ctx context.Context) {
 	}
 }
 
+// setOverloaded acts on the beginning or the end of an overload.
+func (m *monitor) setOverloaded(overloaded bool) {
+	if overloaded == m.overloaded {
+		return
+	}
+	m.overloaded = overloaded
+	m.engine.SetOverloaded(overloaded)
+	timeout := zap.Duration("election_timeout", time.Duration(m.engine.CurrentElectionTicks())*m.RTT)
+	if overloaded {
+		m.Log.Warn("this host is short of CPU, and its work runs late: give it more cores or memory, or less load",
+			event.Is("host-overloaded"), timeout)
+	} else {
+		m.Log.Info("this host's work runs in time again", event.Is("host-overload-ended"), timeout)
+	}
+}
+
 // measure takes this host's measurements. No wait counts from before awake.
 func (m *monitor) measure(now, awake time.Duration) {
 	var w health.Work
 	var idle time.Duration
 	w.DiskWait, w.EngineWait = m.engine.Waits(awake)
+	w.EngineWait = m.overload.EngineWait(now, w.EngineWait)
 	w.WriteTime, idle = m.engine.WriteMeter().Read(now)
 	if began := time.Duration(m.probing.Load()); began != 0 {
 		w.DiskWait = max(w.DiskWait, now-max(began, awake))

@@ -129,7 +129,7 @@ func (t *LeaderTransfer) PauseAndTransfer(
 	t.awaitApplied(ctx, run)
 	var err error
 	for range attempts {
-		attempt, cancel := context.WithTimeout(ctx, time.Duration(t.ElectionTicks+4)*t.RTT)
+		attempt, cancel := context.WithTimeout(ctx, time.Duration(t.engine.CurrentElectionTicks()+4)*t.RTT)
 		err = t.Transfer(attempt, run.Shard, to)
 		cancel()
 		if err == nil || ctx.Err() != nil {

@@ -75,6 +75,7 @@ type Engine struct {
 	deliver       atomic.Pointer[func(raftpb.Message)] // hands a message to the engine
 
 	conflictAt atomic.Int64 // when Engine.conflict last logged, in Unix seconds
+	overloaded atomic.Bool  // see SetOverloaded
 }
 
 // New returns an engine that runs nothing yet. It touches no file and no port before Open.

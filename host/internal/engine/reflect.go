@@ -23,6 +23,18 @@ func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
 	return reflect.ValueOf(user).Elem().FieldByName("node").Elem()
 }
 
+// lockRaft returns dragonboat's private Raft state of a running replica, and holds its lock until unlock. If the
+// replica has stopped, the value is not valid and unlock is nil.
+func lockRaft(nh *dragonboat.NodeHost, shard uint64) (raft reflect.Value, unlock func()) {
+	node := engineNode(nh, shard)
+	if !node.IsValid() {
+		return raft, nil
+	}
+	mu := privateField[sync.Mutex](node, "raftMu")
+	mu.Lock()
+	return node.FieldByName("p").FieldByName("raft").Elem(), mu.Unlock
+}
+
 // readSlots are the two buffers in which dragonboat queues a replica's read requests. The host must clear them when the
 // replica stops, or they leak memory.
 //

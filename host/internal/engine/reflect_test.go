@@ -39,7 +39,7 @@ func (loneTransport) Close() error         { return nil }
 func openLoneEngine(t *testing.T) *Engine {
 	e := New(env.New(env.Options{
 		HostID: 1, DataDir: t.TempDir(), Log: zap.NewNop(), RTT: 100 * time.Millisecond, HeartbeatTicks: 1,
-		ProposeTimeout: time.Second,
+		ElectionTicks: 5, ProposeTimeout: time.Second,
 	}), Options{RaftAddr: freeport.For(t), ExecWorkers: 1, StateWorkers: 4})
 	e.OnUse = func(*Replica) {}
 	e.Register(func() string { return "" })

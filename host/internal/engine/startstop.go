@@ -35,6 +35,9 @@ func (e *Engine) Start(run *Replica, start func(*dragonboat.NodeHost) error) err
 	e.progress.load.add(e.progress.now(), nil, startBytes)
 	run.reads = readSlotsOf(e.nodeHost, run.Shard)
 	e.setRequestClock(run)
+	if e.overloaded.Load() {
+		e.updateElectionTimeout(run)
+	}
 	return nil
 }
 

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/internal/memnet"
@@ -208,6 +209,41 @@ var grayStories = map[string]func(*run){
 		if u.send(q, 16); time.Since(began) > 8*sec {
 			u.fail("progress: 16 publishes take %v beside a far witness", time.Since(began))
 		}
+		u.verify()
+	},
+
+	// Both full hosts are so short of CPU that they pause for longer than the usual election timeout. No leader changes.
+	// Once the overload has ended, a frozen leader is replaced as quickly as ever.
+	"overloaded-hosts": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFW", disk.Ordered))
+		time.Sleep(10 * sec) // The leader is balanced.
+		u.send(q, 1)
+		at, err := u.client.LocateQueue(context.Background(), q.name)
+		u.must(err, "locate %s", q.name)
+		shard := at.Partitions[0].Shard
+		leaders := len(u.leaders[shard])
+		for _, pause := range append(slices.Repeat([]time.Duration{250 * ms}, 3), 1200*ms, 900*ms, 1200*ms, 700*ms) {
+			for _, h := range u.fullHosts() {
+				h.Freeze()
+				time.Sleep(pause)
+				h.Thaw()
+				time.Sleep(100 * ms)
+			}
+			u.send(q, 1)
+		}
+		if got := u.leaders[shard][leaders:]; len(got) > 0 {
+			u.fail("progress: overloaded hosts elect the leaders %v", got)
+		}
+
+		time.Sleep(20 * sec)
+		u.send(q, 1)
+		leader := u.leaderOf(q)
+		leaders = len(u.leaders[shard])
+		leader.Freeze()
+		if time.Sleep(1500 * ms); len(u.leaders[shard]) == leaders {
+			u.fail("progress: the election timeout stays long after an overload")
+		}
+		leader.Thaw()
 		u.verify()
 	},
 
