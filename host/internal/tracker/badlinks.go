@@ -18,6 +18,9 @@ const (
 	lossyStall = 5 * time.Second
 	// verdictTime is how long the health monitor takes to find that a host's links lose packets or are cut.
 	verdictTime = 3 * time.Second
+	// suspectSilence is how long a host may get no Raft message at all before its links are suspect. It is shorter than
+	// CopyTimeout, so a cut is suspected before the follower counts as out of sync.
+	suspectSilence = CopyTimeout * 5 / 6
 )
 
 // NoteBadLinks records that the health monitor finds this host's own links slow, lossy or cut just now.
@@ -31,7 +34,9 @@ func (t *Tracker) NoteLossToWitness() { t.suspectUntil.Store(int64(t.Tasks.Uptim
 // are bad, and a follower that could take over lacks the entries. waited is how long they have been kept.
 func (t *Tracker) AwaitsSuccessor(shard, term, index uint64, waited time.Duration) bool {
 	lasts := func(until int64) bool { return until != 0 && int64(t.Tasks.Uptime()) < until }
-	bad, suspect := lasts(t.badLinksUntil.Load()), lasts(t.suspectUntil.Load()) && waited < verdictTime
+	heardAt := time.Duration(t.heardAt.Load())
+	hearsNobody := heardAt != 0 && t.Tasks.Uptime()-heardAt >= suspectSilence
+	bad, suspect := lasts(t.badLinksUntil.Load()), (hearsNobody || lasts(t.suspectUntil.Load())) && waited < verdictTime
 	if !bad && !suspect {
 		return false
 	}
@@ -43,7 +48,9 @@ func (t *Tracker) AwaitsSuccessor(shard, term, index uint64, waited time.Duratio
 		}
 		// The wait keeps the follower electable if the witness is not ahead yet. Otherwise the wait only helps the
 		// follower to catch up, which is worth it if the links are known to be bad, and are not cut.
-		return sender.Has(shard, id, term, t.witnessIndex(shard, term)) ||
+		// The sender forgets a follower's progress with its connection, so the follower's own report counts too.
+		atWitness := t.witnessIndex(shard, term)
+		return sender.Has(shard, id, term, atWitness) || t.hasReported(shard, id, term, atWitness) ||
 			bad && !t.roster.Verdict().RaftCut(t.HostID, r.HostID)
 	})
 }
@@ -64,4 +71,12 @@ func (t *Tracker) witnessIndex(shard, term uint64) uint64 {
 		return s.witnessIndex
 	}
 	return 0
+}
+
+// hasReported reports whether a follower's last report proves that it has the entries up to an index.
+func (t *Tracker) hasReported(shard, replica, term, index uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.shards[shard]
+	return s != nil && s.replicas[replica] != nil && covers(s.replicas[replica].report, term, index)
 }

@@ -28,6 +28,7 @@ const piggybackTag = 0x7188_0001
 // messages.
 func (t *Tracker) Messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
+		t.heardAt.Store(int64(t.Tasks.Uptime()))
 		for i := range batch.Requests {
 			if m := &batch.Requests[i]; m.Type == raftpb.Replicate || m.Type == raftpb.ReplicateResp {
 				t.readPiggyback(m)

@@ -45,6 +45,8 @@ type Tracker struct {
 	// badLinksUntil is the uptime until which this host's own links count as bad, and suspectUntil the same for
 	// links that may be bad.
 	badLinksUntil, suspectUntil atomic.Int64
+	// heardAt is the uptime at which the last Raft message has arrived, from any host.
+	heardAt atomic.Int64
 
 	mu     sync.Mutex
 	shards map[uint64]*shardProgress

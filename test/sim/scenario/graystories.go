@@ -212,6 +212,30 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A leader hears nobody, and its entries reach only the witness. The follower must still be able to replace it.
+	"leader-that-only-the-witness-hears": func(r *run) {
+		u, _ := withMessages(r, plainSettings("FFW", disk.Ordered))
+		u.must(u.client.EnsureQueue(context.Background(), balancedQueue, client.QueueSpec{Partitions: 1}), "create")
+		publishAt := func(h *host) func(context.Context) error {
+			return func(ctx context.Context) error { return (&balancedUser{users: u, host: h}).publishAt(ctx, 0) }
+		}
+		time.Sleep(5 * sec)
+		leader := u.leaderOf(&queue{name: balancedQueue})
+		follower := u.hosts[slices.IndexFunc(u.hosts, func(h *host) bool { return h.full && h != leader })]
+		u.within(recoveryTime, "recovery: publishes fail", publishAt(leader))
+		time.Sleep(sec)
+		u.operating.Go(func() {
+			u.cut([]memnet.Link{
+				{To: leader.IP, Port: raftPort}, {To: leader.IP, Port: peerPort}, {From: leader.IP, To: follower.IP},
+			}, 12*sec)
+		})
+		time.Sleep(10 * ms)
+		_ = attempt(sec, publishAt(leader)) // It cannot commit.
+		u.within(5*sec, "progress: the follower does not take over", publishAt(follower))
+		u.operating.Wait()
+		u.verify()
+	},
+
 	// Both full hosts are so short of CPU that they pause for longer than the usual election timeout. No leader changes.
 	// Once the overload has ended, a frozen leader is replaced as quickly as ever.
 	"overloaded-hosts": func(r *run) {
