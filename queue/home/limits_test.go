@@ -403,3 +403,22 @@ func TestLookAheadIsBounded(t *testing.T) {
 		require.Equal(t, []int{2, 4}, bodies(get(t, k, ReceiveRequest{Max: 10, Wait: 5 * time.Second})))
 	})
 }
+
+// A dead letter is deleted, as by a log's retention, while its purge is under way. The group does not count the letter
+// as removed, so the purge must not count it either.
+func TestPurgeOfADeletedLetter(t *testing.T) {
+	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+		r.create("g", r.replicas[0], queue.GroupConfig{})
+		r.send(1)
+		rejected := []RejectItem{{Receipt: get(t, k, ReceiveRequest{})[0].Receipt}}
+		require.Equal(t, []code.Code{code.OK}, codes(t)(k.Reject(within(time.Second), "g", rejected)))
+		r.setDelay(100 * time.Millisecond)
+		r.replicas[0].setFate(func(c queue.Command) fate {
+			go r.commit(c, nil) // This copy stands for the other command.
+			return fateCommit
+		})
+		res, err := k.PurgeDead(within(time.Second), "g", []queue.Address{1}, 0)
+		require.NoError(t, err)
+		require.Equal(t, code.UnknownMessage, res[0].Code)
+	})
+}

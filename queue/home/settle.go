@@ -253,6 +253,9 @@ func itemOr[T any](items []T, i int, or T) T {
 // nothing is redriven under this epoch any more (queue/home/DESIGN.md#a-late-copy-of-a-purge).
 func (l *Ledger) acked(o *op, s queue.AckState, again bool, now time.Duration) {
 	o.e.ack = nil
+	if s == queue.AckAlready && o.e.dead && !again {
+		s = queue.AckUnknown // Something else has deleted the dead letter, so the purge must not count it.
+	}
 	if l.suspects.alive(o.e); o.keepsKey && o.e.live {
 		l.keepKey(o.e, now)
 	} else {
