@@ -183,6 +183,7 @@ func testDoctorNamesJobsThatWait(t *testing.T) {
 
 	time.Sleep(90 * time.Second)
 	require.Regexp(t, ` SUSPECTS\n.* 2\n`, typed("group explain crash g", ""))
+	require.Contains(t, typed("group explain crash g 1", ""), "suspected of crashing")
 	rows := typed("doctor --view rows", "")
 	require.Regexp(t, `\nsuspects +warn +crash/g +2 of its jobs`, rows)
 	require.Regexp(t, `\nunhandled +warn +new/g +no handler can start 2 .* 1m\d+s: unknown kind "'tierq x' "\n`, rows)

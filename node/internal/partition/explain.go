@@ -148,7 +148,7 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 		}
 		x.alsoHeld(m.Key)
 	default:
-		return x.ready(m, seen)
+		return x.ready(m, seen, retry.Losses)
 	}
 	return nil
 }
@@ -183,8 +183,8 @@ func consumerName(name string) string {
 	return fmt.Sprintf("consumer %q", name)
 }
 
-// ready explains a message that could be delivered by itself.
-func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
+// ready explains a message that could be delivered by itself. losses counts its lost leases.
+func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen, losses uint8) error {
 	head, err := x.headOf(m, seen)
 	if err != nil {
 		return err
@@ -209,6 +209,10 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 	case x.limited(throttle, m.Key), x.outranked(m, seen, throttle):
 	case c.DeadAtReceive && !c.UnlimitedAttempts && x.out.Attempts >= c.MaxAttempts:
 		x.idle("ready", "its last attempt has failed, so it becomes a dead letter when a receive reaches it")
+	case losses >= queue.SuspectLosses:
+		x.say("ready", "it is suspected of crashing its workers, because %d of its leases have run out: it is "+
+			"delivered apart from other suspects, and may wait up to 15 minutes for the crashes to stop: %s ends that",
+			losses, x.p.retryAdvice(x.group.Name, m.Address))
 	case seen.Noisy:
 		x.idle("ready", "its key is noisy, so messages of quiet keys go first")
 	default:
