@@ -26,6 +26,10 @@ const (
 
 const lease = 10 * time.Minute
 
+// suspectLosses is the number of lost leases after which the fleet suspects a message of crashing its workers, and
+// delivers it apart (docs/reference/attempts.md#crashes). A story's consumer does not crash, so it keeps no suspect.
+const suspectLosses = 2
+
 func (g *group) verbs() []verb {
 	verbs := []verb{ack, ack, ack, nack, nack, reject, reject, release, putOff}
 	if g.name == defaultGroup {
@@ -126,6 +130,9 @@ func (s *story) work(g *group, answer *pb.ReceiveResponse, verbs []verb) error {
 			return fmt.Errorf("%v comes to %q, though %s", m, g.name, why)
 		}
 		d := g.debts[m]
+		if d.leaseEnd != (span{}) {
+			d.losses++
+		}
 		d.receipt, d.leaseEnd, d.recorded = got.Receipt, s.during.add(lease), false
 		d.mayBeDead = got.Attempt >= g.config.MaxAttempts
 		g.spend(m, epoch, s.during)
@@ -162,6 +169,9 @@ func (s *story) settleHeld() error {
 // settle applies v to m, if the group's consumer has a receipt whose time has not run out.
 func (s *story) settle(g *group, m *message, v verb) error {
 	d := g.debts[m]
+	if d != nil && d.losses >= suspectLosses && (v == keep || v == extend) {
+		v = ack
+	}
 	if v == keep || d == nil || !s.now().add(slack).before(d.leaseEnd) {
 		return nil
 	}

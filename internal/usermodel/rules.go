@@ -94,6 +94,7 @@ type debt struct {
 	receipt   string
 	leaseEnd  span
 	recorded  bool // the lease survives its home
+	losses    int  // the leases that have ended without a settle
 }
 
 func (m *message) String() string { return fmt.Sprint("#", m.address) }

@@ -32,6 +32,7 @@ func progress(r *run) {
 	for range 2 {
 		u.awaitCurrent()
 		time.Sleep(u.upTo(pick(r, 2*sec, 12*sec)))
+		u.awaitHealthy(balancedQueue) // Its replicas must be current too.
 		h := pick(r, pick(r, u.hosts...), pick(r, u.fullHosts()...))
 		u.anyOf(oneHost).do(u.fleet, h, progressWithin+2*sec+u.upTo(4*sec).Round(ms))
 		u.say("fault", "ends")
@@ -45,20 +46,32 @@ func progress(r *run) {
 func (u *users) awaitCurrent() {
 	u.awaitReady(u.hosts...)
 	u.awaitPlacement()
-	u.within(recoveryTime, "recovery: a partition does not get healthy", func(ctx context.Context) error {
+	u.within(recoveryTime, notHealthy, func(ctx context.Context) error {
 		for _, q := range u.live() {
-			at, err := u.client.LocateQueue(ctx, q.name)
-			if err != nil {
+			if err := u.checkHealthy(ctx, q.name); err != nil {
 				return err
-			}
-			for _, p := range at.Partitions {
-				if p.QuorumState != 0 {
-					return fmt.Errorf("%s: %v", q.name, p)
-				}
 			}
 		}
 		return nil
 	})
+}
+
+const notHealthy = "recovery: a partition does not get healthy"
+
+// awaitHealthy waits until every partition of a queue has all its copies.
+func (u *users) awaitHealthy(name string) {
+	u.within(recoveryTime, notHealthy, func(ctx context.Context) error { return u.checkHealthy(ctx, name) })
+}
+
+// checkHealthy returns an error unless every partition of a queue has all its copies.
+func (u *users) checkHealthy(ctx context.Context, name string) error {
+	at, err := u.client.LocateQueue(ctx, name)
+	for _, p := range at.GetPartitions() {
+		if p.QuorumState != 0 {
+			return fmt.Errorf("%s: %v", name, p)
+		}
+	}
+	return err
 }
 
 // waited fails the run if a user has waited too long.
